@@ -3,7 +3,7 @@
 //! This crate reads results and draws them; it decides nothing. A [`RunData`] borrows what a run left behind, and
 //! [`render_run`] turns it into one HTML file that needs no network and admits no script but its own, while [`plot_run`]
 //! draws the same figures as files of their own. [`check_page`] does the same for a history that was only checked,
-//! [`comparison::comparison_page`] for a comparison and [`campaign::campaign_page`] for all nights of a campaign.
+//! [`comparison::comparison_page`] for a comparison and [`campaign::Dashboard::page`] for all nights of a campaign.
 //!
 //! Whatever comes from a node, a history or a file is data here, never markup: the templates escape, the timeline's
 //! data travel as JSON and as base64, and the scripts write text nodes only.

@@ -136,14 +136,21 @@ pub(crate) struct Badge {
 
 /// The verdict of a run, or that there is none because the user's own system ended.
 fn badge(results: &RunResults) -> Badge {
-    let badge = verdict_badge(results.verdict);
-    let text = match results.error_of_system() {
-        Some(SystemError::Crash) => "Node crashed",
-        Some(SystemError::NoStart) => "System did not start",
-        Some(SystemError::MalformedResponse) => "Malformed response",
-        None => badge.text,
+    results
+        .error_of_system()
+        .map_or_else(|| verdict_badge(results.verdict), error_badge)
+}
+
+pub(crate) fn error_badge(error: SystemError) -> Badge {
+    let text = match error {
+        SystemError::Crash => "Node crashed",
+        SystemError::NoStart => "System did not start",
+        SystemError::MalformedResponse => "Malformed response",
     };
-    Badge { text, ..badge }
+    Badge {
+        text,
+        ..verdict_badge(RunVerdict::HarnessError)
+    }
 }
 
 pub(crate) fn verdict_badge(verdict: RunVerdict) -> Badge {

@@ -1,11 +1,11 @@
 //! `campaign`: plan, run, status and merge, and `nightly`, which does all four.
 
-use std::io::Write as _;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 
+use super::campaign_report::{KnownIssuesFile, Reporting};
 use crate::campaign::expiry::expire;
 use crate::campaign::file::CampaignFile;
 use crate::campaign::findings::FailOn;
@@ -13,17 +13,15 @@ use crate::campaign::folder::CampaignFolder;
 use crate::campaign::known_issues::KnownIssues;
 use crate::campaign::nightly::{self, Nightly};
 use crate::campaign::nights::Nights;
-use crate::campaign::outputs::STEP_SUMMARY_MAX;
 use crate::campaign::page::{self, Dashboards};
 use crate::campaign::partition::Partition;
 use crate::campaign::plan::Plan;
 use crate::campaign::report::{Report, Selection};
-use crate::campaign::run::{self, RunOptions};
+use crate::campaign::run;
 use crate::campaign::setup::create_night;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::store::RunFolder;
 use crate::store::compaction::Keep;
 use crate::units::Span;
 use crate::utc::Utc;
@@ -256,17 +254,12 @@ struct Execution {
 impl Execution {
     /// Executes the remaining units. Returns the exit code of the signal that interrupted them, if one did.
     fn run(&self, folder: &CampaignFolder, plan: &Plan, partition: Partition) -> Result<Option<Exit>> {
-        let options = RunOptions {
-            partition,
-            jobs: self.jobs.get(),
-            budget: self.budget.map(|budget| budget.0),
-            keep: self.keep,
-            retries_harness_errors: self.retry_harness_errors,
-        };
-        if let Some(label) = &self.build {
-            run::label_builds(folder, plan, label)?;
-        }
-        let interrupted = run::run(folder, plan, &options)?;
+        let mut options = run::Execution::default();
+        (options.partition, options.jobs, options.keep) = (partition, self.jobs.get(), self.keep);
+        options.budget = self.budget.map(|budget| budget.0);
+        options.retries_harness_errors = self.retry_harness_errors;
+        options.build.clone_from(&self.build);
+        let interrupted = run::execute(folder, plan, &options)?;
         if interrupted.is_some() {
             output::note("interrupted; rerun the same command to continue");
         }
@@ -324,33 +317,6 @@ pub(super) struct StatusArgs {
     reporting: Reporting,
 }
 
-/// How findings are reported.
-#[derive(Args, Debug)]
-struct Reporting {
-    /// Results that cause a nonzero exit code. A host failure always does
-    #[arg(long, value_name = "WHAT", value_enum, default_value_t)]
-    fail_on: FailOn,
-    #[command(flatten)]
-    known_issues: KnownIssuesFile,
-    #[command(flatten)]
-    outputs: Outputs,
-}
-
-#[derive(Args, Debug)]
-struct KnownIssuesFile {
-    /// File of acknowledged bugs, which do not cause a nonzero exit code
-    #[arg(long, value_name = "FILE")]
-    known_issues: Option<PathBuf>,
-}
-
-impl KnownIssuesFile {
-    fn read(&self) -> Result<KnownIssues> {
-        self.known_issues
-            .as_deref()
-            .map_or_else(|| Ok(KnownIssues::default()), KnownIssues::read)
-    }
-}
-
 #[derive(Args, Debug)]
 struct Expiry {
     /// Remove the runs of nights older than N days, except one example of each open bug [default: keep all]
@@ -361,39 +327,6 @@ struct Expiry {
 impl Expiry {
     fn apply(&self, database: &Path) -> Result<()> {
         self.keep_days.map_or(Ok(()), |days| expire(database, days))
-    }
-}
-
-/// What is written besides.
-#[derive(Args, Debug)]
-struct Outputs {
-    /// Print the results as one line of JSON
-    #[arg(long)]
-    json: bool,
-    /// Write a JUnit XML report
-    #[arg(long, value_name = "FILE")]
-    junit: Option<PathBuf>,
-    /// Write a Markdown summary
-    #[arg(long, value_name = "FILE")]
-    markdown: Option<PathBuf>,
-    /// Append a Markdown summary within GitHub's size limit, typically to $GITHUB_STEP_SUMMARY
-    #[arg(long, value_name = "FILE")]
-    step_summary: Option<PathBuf>,
-    /// Write metrics in the Prometheus text format
-    #[arg(long, value_name = "FILE")]
-    prometheus: Option<PathBuf>,
-}
-
-impl Outputs {
-    /// Removes the files of an earlier command, so that they do not look current if this one fails.
-    fn remove(&self) -> Result<()> {
-        let paths = [&self.junit, &self.markdown, &self.prometheus]
-            .into_iter()
-            .flatten();
-        let mut files = paths.filter(|path| path.symlink_metadata().is_ok_and(|it| it.is_file()));
-        files.try_for_each(|path| {
-            std::fs::remove_file(path).map_err(|error| Failure::not_writable(path, &error))
-        })
     }
 }
 
@@ -415,58 +348,6 @@ fn status(args: &StatusArgs) -> Result<Exit> {
         Report::of_database(&args.from, selection, &known)?
     };
     args.reporting.report(&report)
-}
-
-impl Reporting {
-    /// Prints and writes the findings, and returns their exit code.
-    fn report(&self, report: &Report) -> Result<Exit> {
-        let exit = report.exit(self.fail_on)?;
-        write(report, &self.outputs)?;
-        if self.outputs.json {
-            output::print(&report.json());
-        } else {
-            output::print(&report.text(output::width()));
-        }
-        let strict = crate::run::exit(report.verdict());
-        if exit != strict {
-            // Otherwise a failing verdict and an exit code of 0 would contradict each other.
-            let (code, strict) = (exit.code(), strict.code());
-            output::note(&format!(
-                "exit code {code} by --fail-on and --known-issues; without them, {strict}"
-            ));
-        }
-        Ok(exit)
-    }
-}
-
-fn write(report: &Report, outputs: &Outputs) -> Result<()> {
-    if let Some(path) = &outputs.junit {
-        RunFolder::write(path, report.junit()?.as_bytes())?;
-    }
-    if let Some(path) = &outputs.markdown {
-        RunFolder::write(path, report.markdown(usize::MAX).as_bytes())?;
-    }
-    if let Some(path) = &outputs.prometheus {
-        RunFolder::write(path, report.prometheus().as_bytes())?;
-    }
-    if let Some(path) = &outputs.step_summary {
-        // The limit is that of the whole file, to which earlier commands of the step may have written.
-        let fail = |error: &std::io::Error| Failure::not_writable(path, error);
-        let there = std::fs::metadata(path).map_or(0, |file| file.len());
-        let left = STEP_SUMMARY_MAX.saturating_sub(usize::try_from(there).unwrap_or(usize::MAX));
-        let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
-        let mut file = file.map_err(|error| fail(&error))?;
-        let text = report.markdown(left);
-        if text.len() > left {
-            output::note(&format!(
-                "note: {} is too large to append a summary",
-                path.display()
-            ));
-        } else {
-            file.write_all(text.as_bytes()).map_err(|error| fail(&error))?;
-        }
-    }
-    Ok(())
 }
 
 /// The arguments of `campaign merge`.

@@ -1,6 +1,7 @@
 //! The command line.
 
 mod campaign;
+mod campaign_report;
 mod check;
 mod check_assessment;
 mod check_claim;

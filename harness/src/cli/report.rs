@@ -39,7 +39,7 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
         return Ok(Exit::Pass);
     }
     if is_nights(&args.run) {
-        for page in page::of_nights(&args.run)? {
+        for page in page::Dashboards::default().write(&args.run)? {
             output::print(&format!("{}\n", page.display()));
         }
         return Ok(Exit::Pass);

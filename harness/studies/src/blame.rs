@@ -9,6 +9,12 @@ fn class(claim: &Claim) -> Option<AnomalyClass> {
     claim.anomaly.as_ref()?.parse().ok()
 }
 
+/// Whether the subject of a claim is the cluster as a whole, and no read mode.
+pub(crate) fn is_of_cluster(subject: &str) -> bool {
+    let mut rules = invariants::RULES.iter().chain([&invariants::ELECTION]);
+    rules.any(|rule| rule.of == subject)
+}
+
 /// Whether a violated claim shows a wrong response to an update.
 pub(crate) fn is_of_updates(claim: &Claim, results: &RunResults) -> bool {
     use AnomalyClass as A;

@@ -1,6 +1,7 @@
 //! The top of a campaign's page: the tested builds and the state of the bugs.
 
 use super::results::Campaign;
+use crate::results::SystemError;
 
 /// Everything that the page of a campaign shows.
 #[derive(Clone, Debug, PartialEq)]
@@ -14,6 +15,8 @@ pub struct Dashboard {
     pub bugs: Vec<Bug>,
     /// The bugs that were fixed earlier.
     pub fixed: Vec<Bug>,
+    /// What the system did, if that caused the verdict of an error.
+    pub system_error: Option<SystemError>,
 }
 
 /// A bug on the page.
@@ -43,6 +46,7 @@ impl From<Campaign> for Dashboard {
             builds: Vec::new(),
             bugs: Vec::new(),
             fixed: Vec::new(),
+            system_error: None,
         }
     }
 }

@@ -8,7 +8,8 @@ mod page;
 mod results;
 
 pub use dashboard::{Bug, Dashboard};
-pub use page::{NIGHTS_MAX, campaign_page};
+pub use page::NIGHTS_MAX;
 pub use results::{Campaign, Failure, FailureState, Kept, Night, Shape, State, Unit};
 
+pub use crate::compat::campaign_page;
 pub(crate) use nights::NightFigures;

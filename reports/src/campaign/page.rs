@@ -10,7 +10,7 @@ use super::nights::NightFigures;
 use super::results::{Campaign, Failure, FailureState, Kept, State};
 use crate::assets;
 use crate::format::{count, duration_ms, plural, quantity};
-use crate::page::{Badge, Fact, PlotView, href, json_for_script, verdict_badge};
+use crate::page::{Badge, Fact, PlotView, error_badge, href, json_for_script, verdict_badge};
 use crate::plots;
 
 /// More nights than this have no place side by side; the oldest are left out.
@@ -18,15 +18,9 @@ pub const NIGHTS_MAX: usize = 60;
 /// More failures than this nobody reads; those that matter least are left out.
 const FAILURES_MAX: usize = 400;
 
-/// The page of a campaign: one HTML document that fetches nothing and runs no script but its own. Its links lead to the
-/// pages of the runs that are kept.
-#[must_use]
-pub fn campaign_page(campaign: &Campaign) -> String {
-    Dashboard::from(campaign.clone()).page()
-}
-
 impl Dashboard {
-    /// The page, as [`campaign_page`] describes it. Only the last [`NIGHTS_MAX`] nights need their units.
+    /// One HTML document that fetches nothing and runs no script but its own. It links to the reports of the stored runs.
+    /// Only the last [`NIGHTS_MAX`] nights need their units.
     #[must_use]
     #[expect(clippy::missing_panics_doc, reason = "rendering into a String cannot fail")]
     pub fn page(&self) -> String {
@@ -46,7 +40,9 @@ impl Dashboard {
             scripts: &assets::CAMPAIGN_SCRIPTS,
             campaign,
             dashboard: self,
-            verdict: verdict_badge(campaign.verdict),
+            verdict: self
+                .system_error
+                .map_or_else(|| verdict_badge(campaign.verdict), error_badge),
             night: campaign.nights.last().map_or("", |night| night.name.as_str()),
             earlier,
             facts: facts(campaign, nights.last()),
@@ -170,7 +166,7 @@ fn facts(campaign: &Campaign, tonight: Option<&NightFigures>) -> Vec<Fact> {
         fact(
             "Violations",
             count(tonight.clean.of(State::Violation)),
-            "excluding mutants".into(),
+            "in planned runs; mutants and replays are excluded".into(),
         ),
     ];
     if tonight.planted.total() > 0 {

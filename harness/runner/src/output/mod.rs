@@ -25,7 +25,7 @@ pub(crate) use escape::is_unprintable;
 pub use escape::{markdown_block, markdown_code, markdown_text, printable};
 pub(crate) use normalize::normalized;
 pub use prose::{breaks, broken, counterexample};
-pub use style::{claim_badge, claim_glyph, results_badge, run_badge};
+pub use style::{claim_badge, claim_glyph, error_badge, results_badge, run_badge};
 pub use summary::run_summary;
 pub use table::Table;
 pub use wrap::{paragraph, shortened, wrap};

@@ -1,7 +1,7 @@
 //! Glyphs and colours of verdicts: apart for colour-blind readers, and never a colour without its glyph.
 
 use anstyle::{RgbColor, Style};
-use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict, SystemError};
 
 const PASS: RgbColor = RgbColor(0x00, 0x72, 0xB2);
 const UNKNOWN: RgbColor = RgbColor(0xF0, 0xC0, 0x00);
@@ -11,10 +11,15 @@ const HARNESS_ERROR: RgbColor = RgbColor(0x77, 0x77, 0x77);
 /// The verdict of a run, or that there is none because the user's own system ended; with glyph and colour.
 #[must_use]
 pub fn results_badge(results: &RunResults) -> String {
-    match results.error_of_system() {
-        Some(error) => paint(HARNESS_ERROR, &format!("⊘ {}", error.label())),
-        None => run_badge(results.verdict),
-    }
+    results
+        .error_of_system()
+        .map_or_else(|| run_badge(results.verdict), error_badge)
+}
+
+/// A failure of the tested system that has the verdict of an error, with glyph and color.
+#[must_use]
+pub fn error_badge(error: SystemError) -> String {
+    paint(HARNESS_ERROR, &format!("⊘ {}", error.label()))
 }
 
 /// The verdict of a run, with glyph and colour.

@@ -12,13 +12,13 @@ mod tester;
 use std::path::PathBuf;
 
 use clap::Args;
-use splitbrain_reports::results::RunResults;
+use splitbrain_reports::build::Build;
 
 use self::git::{Repository, Worktree};
 use self::report::Report;
 use self::search::Search;
 use self::tester::{Observed, Tester};
-use crate::bugs::{Occurrence, Symptom};
+use crate::bugs::{Identity, choose_bug};
 use crate::executor::Batches;
 use crate::executor::status::Status;
 use crate::exit::Exit;
@@ -77,9 +77,11 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
         ));
     }
     let run = RunFolder::open(&options.run)?;
-    let Occurrence {
-        symptom, suspects, ..
-    } = choose_bug(&read_results(&run)?, options.bug.as_deref())?;
+    // No commit is taken for the build of the run, so only the same symptom after the same faults counts.
+    let bug = Identity::new(
+        &choose_bug(&read_results(&run)?, options.bug.as_deref())?,
+        &Build::default(),
+    );
     let stored = Test::read(&run.test_json())?;
     check_system(&stored)?;
     let repository = Repository::find()?;
@@ -93,7 +95,7 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
     let worktree = Worktree::create(&repository, &bad)?;
     relocate::relocate(&mut test, &repository, &bad, &worktree.path)?;
     let width = output::width_to_read();
-    output::note(output::paragraph(&format!("bisecting: {symptom}"), 0, width).trim_end());
+    output::note(output::paragraph(&format!("bisecting: {}", bug.title()), 0, width).trim_end());
     let mut tester = Tester {
         executor,
         worktree,
@@ -101,8 +103,7 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
         directory: &directory,
         build_command: &options.build,
         test,
-        symptom: &symptom,
-        faults: &suspects,
+        bug: &bug,
         status: Status::start(None),
         built: None,
         observed: Observed::default(),
@@ -113,7 +114,7 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
     let observed = std::mem::take(&mut tester.observed);
     drop(tester);
 
-    let report = Report::new(end, search, observed, &symptom, [good, bad], &directory);
+    let report = Report::new(end, search, observed, &bug.symptom, [good, bad], &directory);
     let json = serde_json::to_string_pretty(&report).expect("a report is plain data") + "\n";
     if let Err(failure) = RunFolder::write(&directory.join(RECORD), json.as_bytes()) {
         output::note(&format!("error: {failure}"));
@@ -123,37 +124,6 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
         false => report.text(&repository, width),
     });
     Ok(report.exit)
-}
-
-/// The first bug of a run, or the only one whose description contains `wanted`.
-fn choose_bug(results: &RunResults, wanted: Option<&str>) -> Result<Occurrence> {
-    let all = Occurrence::all(results);
-    let Some(first) = all.first() else {
-        return Err(Failure::Input(
-            "the run has no confirmed finding; give a run with a violation or a crash".to_owned(),
-        ));
-    };
-    let Some(wanted) = wanted else {
-        return Ok(first.clone());
-    };
-    // A campaign prints the selector of its bug, which it may know more precisely than this run shows it.
-    let is_selected = |it: &&Occurrence| it.symptom.selector() == wanted;
-    let is_vague = |it: &&Occurrence| it.symptom.is_vague() && Symptom::Updates.selector() == wanted;
-    if let Some(selected) = all.iter().find(is_selected).or_else(|| all.iter().find(is_vague)) {
-        return Ok(selected.clone());
-    }
-    let mut matching = all
-        .iter()
-        .filter(|it| it.symptom.to_string().contains(wanted) || it.summary.contains(wanted));
-    let problem = match (matching.next(), matching.next()) {
-        (Some(only), None) => return Ok(only.clone()),
-        (None, _) => "no bug",
-        _ => "several bugs",
-    };
-    let listed: String = all.iter().map(|it| format!("\n  {}", it.symptom)).collect();
-    Err(Failure::Usage(format!(
-        "--bug `{wanted}` matches {problem} of the run; give a part of exactly one of these:{listed}"
-    )))
 }
 
 /// Rejects the systems that a build command cannot replace.
@@ -171,29 +141,4 @@ fn check_system(test: &Test) -> Result<()> {
         "cannot bisect {}: it {problem}",
         test.system
     )))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::samples;
-
-    #[test]
-    fn a_bug_is_chosen_by_its_description() {
-        let results = samples::run(&samples::findings());
-        let all = Occurrence::all(&results);
-        assert_eq!(choose_bug(&results, None).unwrap(), all[0]);
-        assert_eq!(
-            choose_bug(&results, Some(&all[2].symptom.to_string())).unwrap(),
-            all[2]
-        );
-        for (wanted, expected) in [("no such text", "matches no bug"), (" ", "matches several bugs")] {
-            let message = choose_bug(&results, Some(wanted)).unwrap_err().to_string();
-            assert!(
-                message.contains(expected) && message.contains(&all[1].symptom.to_string()),
-                "{message}"
-            );
-        }
-        assert!(choose_bug(&samples::run(&[]), None).is_err());
-    }
 }

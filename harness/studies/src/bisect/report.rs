@@ -175,6 +175,7 @@ impl Report {
         let commit = &self.tested(id).expect("the search has tested it").commit;
         // A version from `git describe` changes with the worktree, even if the programs do not.
         let has_same_programs = self.builds().is_some_and(|[good, bad]| good.0 == bad.0);
+        let has_other_bug = self.other_bugs.iter().any(|it| it.commits.contains(&commit.id));
         let (outcome, exit, fix) = match commit.state {
             State::Bad if has_same_programs => (
                 Outcome::SameBuild,
@@ -198,6 +199,12 @@ impl Report {
                 Outcome::Untestable,
                 Exit::Usage,
                 "Correct --build, or give another commit.",
+            ),
+            State::NotStarted | State::Inconclusive if has_other_bug => (
+                Outcome::Untestable,
+                Exit::Unknown,
+                "Another bug of this commit may hide the one in question. Make --build apply the fix for that bug, or give \
+                 another commit.",
             ),
             State::NotStarted => (
                 Outcome::Untestable,

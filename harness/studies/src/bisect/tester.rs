@@ -16,7 +16,7 @@ use super::git::{Repository, Worktree, confine};
 use super::relocate::Relocation;
 use super::report::{describe, short};
 use super::search::{Attempt, Commit, Project, Range, State};
-use crate::bugs::{Faults, Occurrence, Replay, Symptom};
+use crate::bugs::{Identity, Occurrence, Replay, Symptom};
 use crate::executor::status::Status;
 use crate::executor::{Batches, Priority, Stored, retention, test_command};
 use crate::exit::Exit;
@@ -80,9 +80,7 @@ pub(super) struct Tester<'a> {
     pub(super) directory: &'a Path,
     pub(super) build_command: &'a str,
     pub(super) test: Test,
-    pub(super) symptom: &'a Symptom,
-    /// The suspected faults. The same symptom after others may be another bug.
-    pub(super) faults: &'a Faults,
+    pub(super) bug: &'a Identity,
     pub(super) status: Status,
     /// The commit whose programs are in place.
     pub(super) built: Option<String>,
@@ -171,7 +169,7 @@ impl Tester<'_> {
         assessment.absorb(&run.results.assessment, &run.directory);
         let others = Occurrence::all(&run.results)
             .into_iter()
-            .filter(|it| !it.is_of(self.symptom, self.faults));
+            .filter(|it| !self.bug.explains(it, &Build::default()));
         for symptom in others.map(|it| it.symptom) {
             match other_bugs
                 .iter_mut()
@@ -237,13 +235,7 @@ impl Project for Tester<'_> {
         let finished = self.executor.run(self.run_command(&commit.id)?)?;
         let attempt = match finished.stored() {
             Some(run) => {
-                let is_same = |it: &Occurrence| it.is_of(self.symptom, self.faults);
-                let replay = match self.symptom.replayed(&run.results) {
-                    Replay::Failed if !Occurrence::all(&run.results).iter().any(is_same) => {
-                        Replay::Inconclusive
-                    }
-                    replay => replay,
-                };
+                let replay = self.bug.replayed(&run.results, &Build::default());
                 self.observe(&commit.id, &run, replay);
                 match replay {
                     Replay::Failed => Attempt::Failed,

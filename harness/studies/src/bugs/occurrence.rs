@@ -21,15 +21,42 @@ pub(crate) struct Occurrence {
     pub(crate) preceding: Faults,
     /// Those of them that were in effect during its operations, or else the last one.
     pub(crate) suspects: Faults,
+    /// The source line of a crash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) location: Option<String>,
+    /// For reads that miss writes, those of the other read modes that did so in this run after the same fault.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) companions: Vec<Symptom>,
 }
 
 impl Occurrence {
+    /// An occurrence of which nothing else is known.
+    pub(crate) fn new(symptom: Symptom, summary: &str, preceding: Faults, suspects: Faults) -> Self {
+        Self {
+            symptom,
+            summary: summary.to_owned(),
+            preceding,
+            suspects,
+            location: None,
+            companions: Vec::new(),
+        }
+    }
+
     /// Those of a run.
     pub(crate) fn all(results: &RunResults) -> Vec<Self> {
         let symptoms = Symptom::with_findings(results).into_iter();
-        symptoms
-            .map(|(symptom, finding)| Self::of(symptom, finding, results))
-            .collect()
+        let mut all = Vec::from_iter(symptoms.map(|(symptom, finding)| Self::of(symptom, finding, results)));
+        let reads = Vec::from_iter(all.iter().filter(|it| it.symptom.reads().is_some()).cloned());
+        for one in all.iter_mut().filter(|it| it.symptom.reads().is_some()) {
+            let shares_cause =
+                |other: &&Self| other.suspects == one.suspects || !other.suspects.is_disjoint(&one.suspects);
+            let others = reads
+                .iter()
+                .filter(|it| it.symptom != one.symptom)
+                .filter(shares_cause);
+            one.companions = others.map(|it| it.symptom.clone()).collect();
+        }
+        all
     }
 
     fn of(symptom: Symptom, finding: &Finding, results: &RunResults) -> Self {
@@ -52,51 +79,23 @@ impl Occurrence {
         let suspects = preceding
             .iter()
             .filter(|it| it.felt_ns().end >= start_ns.min(last_end_ns));
+        let suspects = suspects.map(|it| it.kind.clone()).collect();
+        let preceding = preceding.iter().map(|it| it.kind.clone()).collect();
         Self {
-            symptom,
-            summary: finding.summary.clone(),
-            suspects: suspects.map(|it| it.kind.clone()).collect(),
-            preceding: preceding.iter().map(|it| it.kind.clone()).collect(),
+            location: finding.location.clone(),
+            ..Self::new(symptom, &finding.summary, preceding, suspects)
         }
     }
 
-    /// Whether this is the bug that has this symptom and needs these faults. That they occurred earlier in the run is not
-    /// enough, because another fault would then hide behind them.
-    pub(crate) fn is_of(&self, symptom: &Symptom, needs: &Faults) -> bool {
-        let has_cause = match needs.is_empty() {
-            true => self.suspects.is_empty(),
-            false => needs.is_subset(&self.preceding) && !needs.is_disjoint(&self.suspects),
-        };
-        has_cause && self.symptom.matches(symptom)
+    /// Its symptom, and the source line of a crash.
+    pub(crate) fn title(&self) -> String {
+        self.symptom.at(self.location.as_deref())
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::samples;
-
-    #[test]
-    fn a_known_bug_explains_only_what_followed_its_faults() {
-        let fault = |kind: &str, start_ns, stop_ns| FaultRecord {
-            kind: kind.to_owned(),
-            start_ns,
-            stop_ns: Some(stop_ns),
-            ..FaultRecord::default()
-        };
-        let explanations = |time_ns| {
-            let mut crash = Finding::crash("n1", None, "");
-            crash.time_ns = time_ns;
-            let mut results = samples::run(&[crash]);
-            results.faults = vec![fault("kill", 10, 20), fault("pause", 30, 40)];
-            let found = Occurrence::all(&results).remove(0);
-            let needs = |kinds: &str| kinds.split_whitespace().map(str::to_owned).collect();
-            let all = ["", "kill", "pause", "kill pause"].into_iter();
-            Vec::from_iter(all.filter(|kinds| found.is_of(&found.symptom, &needs(kinds))))
-        };
-        assert_eq!(explanations(Some(5)), [""]);
-        assert_eq!(explanations(Some(25)), ["kill"]);
-        assert_eq!(explanations(Some(35)), ["pause", "kill pause"]);
-        assert_eq!(explanations(None), ["kill", "pause", "kill pause"]);
+    /// The text that selects it among the occurrences of its run.
+    pub(crate) fn selector(&self) -> String {
+        self.location
+            .as_ref()
+            .map_or_else(|| self.symptom.selector(), |_| self.title())
     }
 }

@@ -5,10 +5,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_reports::assessment::{Finding, FindingKind, MissedWrites};
-use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict, SystemError};
 
-use crate::blame::is_of_updates;
-use crate::check::invariants::{ELECTION, RULES};
+use crate::blame::{is_of_cluster, is_of_updates};
 
 /// What a bug does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +57,11 @@ impl Symptom {
         let mut all: Vec<(Self, &Finding)> = Vec::new();
         for (symptom, finding) in found {
             let follows = has_updates && symptom != Self::Updates && finding.kind == FindingKind::Violation;
-            if !follows && all.iter().all(|(known, _)| *known != symptom) {
+            if !follows
+                && all
+                    .iter()
+                    .all(|(known, first)| *known != symptom || first.location != finding.location)
+            {
                 all.push((symptom, finding));
             }
         }
@@ -75,19 +78,12 @@ impl Symptom {
 
     /// The symptom as far as a finding alone shows it.
     pub(crate) fn of_finding(finding: &Finding) -> Self {
-        use AnomalyClass as A;
         let (subject, rule) = (finding.subject.clone(), finding.rule.clone());
-        let class = finding.anomaly.as_deref().and_then(|name| name.parse().ok());
-        let misses_writes = matches!(
-            class,
-            Some(
-                A::StaleRead | A::LostWrite | A::NonMonotonicReads | A::ConflictingOrder | A::NoLinearization
-            )
-        );
+        let misses_writes = misses_writes(finding);
         match finding.missed_writes {
             Some(MissedWrites::Lost) if finding.kind == FindingKind::Violation => Self::Updates,
             Some(MissedWrites::Survived) if misses_writes => Self::StaleReads { subject, rule },
-            _ if class == Some(A::LostWrite) => Self::Updates,
+            _ if class(finding) == Some(AnomalyClass::LostWrite) => Self::Updates,
             _ if misses_writes => Self::MissedWrites { subject, rule },
             _ => Self::Other {
                 kind: finding.kind,
@@ -99,21 +95,48 @@ impl Symptom {
         }
     }
 
+    /// Whether all violations of a run are reads that miss writes. If the run ended soon after them, stale reads look
+    /// like lost writes.
+    pub(crate) fn are_all_missed_writes(results: &RunResults) -> bool {
+        let mut violations = results
+            .assessment
+            .confirmed()
+            .filter(|it| it.kind == FindingKind::Violation);
+        violations.all(misses_writes) && !results.claims.iter().any(|claim| is_of_updates(claim, results))
+    }
+
+    /// The read mode and the claim of reads that miss writes.
+    pub(super) fn reads(&self) -> Option<(&str, &str)> {
+        match self {
+            Self::StaleReads { subject, rule } | Self::MissedWrites { subject, rule } => {
+                Some((subject, rule))
+            }
+            _ => None,
+        }
+    }
+
+    /// Like [`Self::matches`], but missed writes do not match lost updates.
+    pub(super) fn is_same_variant(&self, other: &Self) -> bool {
+        self == other || self.reads().is_some() && self.reads() == other.reads()
+    }
+
+    /// Its text, with the source line of a crash.
+    pub(super) fn at(&self, location: Option<&str>) -> String {
+        location.map_or_else(|| self.to_string(), |it| format!("{self} (at {it})"))
+    }
+
     /// Whether both may be the same bug.
     pub(crate) fn matches(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::MissedWrites { .. }, Self::Updates) | (Self::Updates, Self::MissedWrites { .. }) => true,
-            (Self::MissedWrites { subject, rule }, Self::StaleReads { subject: s, rule: r })
-            | (Self::StaleReads { subject, rule }, Self::MissedWrites { subject: s, rule: r }) => {
-                (subject, rule) == (s, r)
-            }
+            _ if self.is_same_variant(other) => true,
             // Earlier releases recorded no messages.
             _ => self == other || *self == other.without_message() || self.without_message() == *other,
         }
     }
 
     /// Whether both are anomalies of one claim, of which a run reports only the first.
-    pub(crate) fn violates_same_claim(&self, other: &Self) -> bool {
+    pub(super) fn violates_same_claim(&self, other: &Self) -> bool {
         let claim = |symptom: &Self| match symptom {
             Self::Other {
                 kind: FindingKind::Violation,
@@ -135,7 +158,7 @@ impl Symptom {
     }
 
     /// The start of its text, which selects it among the symptoms of a run.
-    pub(crate) fn selector(&self) -> String {
+    pub(super) fn selector(&self) -> String {
         match self {
             Self::Updates => "updates".to_owned(),
             Self::StaleReads { subject, .. } | Self::MissedWrites { subject, .. } => {
@@ -151,7 +174,7 @@ impl Symptom {
     }
 
     /// Takes over a matching symptom if that is more precise.
-    pub(crate) fn refine(&mut self, other: &Self) {
+    pub(super) fn refine(&mut self, other: &Self) {
         if self.is_vague() || *self == other.without_message() {
             self.clone_from(other);
         }
@@ -165,8 +188,23 @@ impl Symptom {
         }
     }
 
+    /// What it is called instead of an error, if it has that verdict.
+    pub(crate) fn system_error(&self) -> Option<SystemError> {
+        match self {
+            Self::Other {
+                kind: FindingKind::Crash,
+                ..
+            } => Some(SystemError::Crash),
+            Self::Other {
+                kind: FindingKind::CorruptResponse,
+                ..
+            } => Some(SystemError::MalformedResponse),
+            _ => None,
+        }
+    }
+
     /// What these results say about the bug.
-    pub(crate) fn replayed(&self, results: &RunResults) -> Replay {
+    pub(super) fn replayed(&self, results: &RunResults) -> Replay {
         if Self::all(results).iter().any(|found| self.matches(found)) {
             return Replay::Failed;
         }
@@ -194,14 +232,14 @@ impl Symptom {
                 .split(" + ")
                 .all(|mode| valid().any(|it| it.read_mode == mode && it.claim == *rule))
         };
-        // The claims of the cluster are listed only when they are violated.
-        let is_of_cluster = |subject| RULES.iter().chain([&ELECTION]).any(|rule| rule.of == subject);
+
         match self {
             Self::Updates => valid().next().is_some(),
             Self::StaleReads { subject, rule } | Self::MissedWrites { subject, rule } => holds(subject, rule),
             Self::Other {
                 kind, subject, rule, ..
             } => match kind {
+                // The claims of the cluster are listed only when they are violated.
                 FindingKind::Violation => is_of_cluster(subject) || holds(subject, rule),
                 FindingKind::Assertion => results.assertions.iter().any(|it| it.title() == *subject),
                 _ => true,
@@ -218,6 +256,18 @@ impl Symptom {
             (_, kind) => kind != FindingKind::Assertion,
         }
     }
+}
+
+fn class(finding: &Finding) -> Option<AnomalyClass> {
+    finding.anomaly.as_deref()?.parse().ok()
+}
+
+fn misses_writes(finding: &Finding) -> bool {
+    use AnomalyClass as A;
+    matches!(
+        class(finding),
+        Some(A::StaleRead | A::LostWrite | A::NonMonotonicReads | A::ConflictingOrder | A::NoLinearization)
+    )
 }
 
 impl fmt::Display for Symptom {

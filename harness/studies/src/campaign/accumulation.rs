@@ -8,23 +8,14 @@ use splitbrain_reports::assessment::{Assessment, Finding};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::findings::{FailOn, Findings};
+use super::known_issues::KnownIssues;
 use super::night::Night;
-use super::outputs::{markdown, text};
-use super::plan::Plan;
-use super::record::{Circumstances, Record};
+use super::record::Record;
+use super::report::{Directories, Report};
 use super::synthetic;
+use super::tracker::Ledger;
 use crate::exit::Exit;
 use crate::samples;
-
-fn record(plan: &Plan, results: &RunResults) -> Record {
-    let at = Circumstances {
-        started: String::new(),
-        wall_ms: None,
-        jobs: 1,
-        run: None,
-    };
-    Record::of(plan, &plan.units[0], results, at)
-}
 
 /// A campaign run whose first unit has these results. All others do what they should, and any number may be unknown.
 fn campaign_run(date: &str, results: &RunResults) -> Night {
@@ -40,19 +31,30 @@ fn campaign_run(date: &str, results: &RunResults) -> Night {
         Some(synthetic::record(&plan, unit, verdict, "planted"))
     });
     let mut records: Vec<_> = expected.collect();
-    records[0] = Some(record(&plan, results));
+    records[0] = Some(synthetic::record_of(&plan, results));
     Night { plan, records }
+}
+
+/// The report of the last of these campaign runs.
+fn report(runs: &[Night]) -> Report {
+    let (mut report, mut ledger) = (
+        Report::from(Findings::among(runs, None, None).unwrap()),
+        Ledger::default(),
+    );
+    runs.iter().for_each(|run| ledger.add(run, &[]));
+    report.add_bugs((&ledger, &[]), &Directories::new(), &KnownIssues::default(), None);
+    report
 }
 
 #[test]
 fn every_kind_of_finding_is_reported_and_fails_every_gate() {
     for finding in samples::findings() {
         let results = samples::run(std::slice::from_ref(&finding));
-        let runs = vec![
+        let runs = [
             campaign_run("2026-01-01", &samples::run(&[])),
             campaign_run("2026-01-02", &results),
         ];
-        let findings = Findings::of_nights(runs, None, None).unwrap();
+        let findings = report(&runs);
         for gate in [FailOn::New, FailOn::Violation, FailOn::Unknown] {
             assert_eq!(
                 findings.exit(gate).unwrap(),
@@ -60,8 +62,8 @@ fn every_kind_of_finding_is_reported_and_fails_every_gate() {
                 "{finding:?}"
             );
         }
-        assert!(text(&findings, 200).contains(&finding.summary));
-        assert!(markdown(&findings, 1 << 20).contains(&finding.summary));
+        assert!(findings.text(200).contains(&finding.summary));
+        assert!(findings.markdown(1 << 20).contains(&finding.summary));
     }
 }
 
@@ -70,29 +72,22 @@ fn a_known_violation_hides_no_other_finding_from_the_gate() {
     let all = samples::findings();
     for other in &all[1..] {
         let both = samples::run(&[all[0].clone(), other.clone()]);
-        let runs = vec![
+        let runs = [
             campaign_run("2026-01-01", &samples::run(&all[..1])),
             campaign_run("2026-01-02", &both),
         ];
-        let findings = Findings::of_nights(runs, None, None).unwrap();
-        let exit = if other.confirmed {
-            Exit::Violation
-        } else {
-            Exit::Unknown
-        };
+        let findings = report(&runs);
+        let exit = crate::run::exit(other.verdict());
         assert_eq!(findings.exit(FailOn::New).unwrap(), exit, "{other:?}");
-        assert!(text(&findings, 200).contains(&other.summary));
+        assert!(findings.text(200).contains(&other.summary));
     }
 }
 
 #[test]
 fn a_warning_is_reported_and_passes() {
-    let findings =
-        Findings::of_nights(vec![campaign_run("2026-01-01", &samples::warned())], None, None).unwrap();
+    let findings = report(&[campaign_run("2026-01-01", &samples::warned())]);
     assert_eq!(findings.exit(FailOn::New).unwrap(), Exit::Pass);
-    assert!(
-        text(&findings, 200).contains("lead term 7") && markdown(&findings, 1 << 20).contains("lead term 7")
-    );
+    assert!(findings.text(200).contains("lead term 7") && findings.markdown(1 << 20).contains("lead term 7"));
 }
 
 /// Runs with any findings, of which some also have an error.
@@ -130,7 +125,7 @@ proptest! {
     #[test]
     fn a_retry_or_a_merge_never_removes_a_finding(runs in runs(), retries: [bool; 6]) {
         let plan = synthetic::plan("2026-01-01", 2);
-        let records: Vec<Record> = runs.iter().map(|run| record(&plan, run)).collect();
+        let records: Vec<Record> = runs.iter().map(|run| synthetic::record_of(&plan, run)).collect();
         let (mut unit, mut seen) = (records[0].clone(), records[0].signatures.clone());
         for (mut next, is_retry) in records.into_iter().skip(1).zip(retries) {
             seen.extend(next.signatures.clone());

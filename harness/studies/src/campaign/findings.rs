@@ -9,7 +9,6 @@ use super::night::{Night, Subject, Tally};
 use super::plan::Unit;
 use super::record::Record;
 use super::sightings::{Sighting, State, sightings};
-use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 
 /// What makes a command fail, beside a failure of the host, which always does.
@@ -77,17 +76,9 @@ impl Findings {
         }
     }
 
-    /// Of the night of this name, or the last one, among all nights of a campaign, oldest first. What is new is told
-    /// against the `baseline`; without one, against all nights before.
-    ///
-    /// # Errors
-    /// [`Failure::Usage`] if there is no such night, or the baseline is not before it.
-    #[expect(clippy::needless_pass_by_value, reason = "the signature is released")]
-    pub fn of_nights(nights: Vec<Night>, night: Option<&str>, baseline: Option<&str>) -> Result<Self> {
-        Self::among(&nights, night, baseline)
-    }
-
-    pub(super) fn among(nights: &[Night], night: Option<&str>, baseline: Option<&str>) -> Result<Self> {
+    /// The results of the nightly run with this name, or of the last one, among all of a campaign, oldest first. A signature
+    /// is new relative to the `baseline`, or else to all earlier runs.
+    pub(crate) fn among(nights: &[Night], night: Option<&str>, baseline: Option<&str>) -> Result<Self> {
         let names: Vec<String> = nights
             .iter()
             .map(|night| night.plan.header.night.clone())
@@ -135,59 +126,10 @@ impl Findings {
         })
     }
 
-    /// The exit code by signatures alone. [`Report::exit`](super::report::Report::exit) goes by bugs.
-    ///
-    /// # Errors
-    /// [`Failure::Usage`] if nobody can tell what is new.
-    pub fn exit(&self, fail_on: FailOn) -> Result<Exit> {
-        let exit = self.night.exit();
-        // A night without a violation says nothing where nothing was tested.
-        let otherwise = if self.night.clean().harness_error > 0 {
-            Exit::Host
-        } else if self.night.unconfirmed() > 0 || self.night.untested().iter().any(|subject| !subject.planted)
-        {
-            Exit::Unknown
-        } else {
-            Exit::Pass
-        };
-        Ok(match fail_on {
-            FailOn::Unknown => exit,
-            FailOn::Violation if exit == Exit::Violation => exit,
-            FailOn::Violation => otherwise,
-            FailOn::New => {
-                let new = self.new.as_ref().ok_or_else(|| {
-                    Failure::Usage(
-                        "finding new failures requires earlier results: merge the directory with `splitbrain \
-                         campaign merge DIR -o nights.sqlite`, then run `campaign status` on that database"
-                            .to_owned(),
-                    )
-                })?;
-                // A violation that nothing is known by is known by nothing.
-                let has_unsigned = self
-                    .night
-                    .violations()
-                    .any(|(_, record)| record.failures().next().is_none());
-                // A crash alone has the exit code of an error, whether or not it is new.
-                let is_violation = exit == Exit::Violation && (!new.is_empty() || has_unsigned);
-                if !is_violation { otherwise } else { Exit::Violation }
-            }
-        })
-    }
-
     /// The night's verdict.
     #[must_use]
     pub fn verdict(&self) -> RunVerdict {
         self.night.verdict()
-    }
-
-    /// As one line of JSON.
-    ///
-    /// # Panics
-    /// Never: all of it can be written as JSON.
-    #[must_use]
-    pub fn json(&self) -> String {
-        let data = self.data(self.verdict(), self.night.doubts());
-        serde_json::to_string(&data).expect("findings are plain data") + "\n"
     }
 
     pub(super) fn data(&self, verdict: RunVerdict, doubts: Vec<String>) -> impl Serialize {
@@ -226,6 +168,7 @@ pub(super) fn verdict_name(verdict: RunVerdict) -> &'static str {
 mod tests {
     use super::*;
     use crate::campaign::synthetic;
+    use crate::exit::Exit;
 
     /// A night whose clean units show these failures, one each, and pass otherwise.
     fn night(date: &str, shapes: &[&str]) -> Night {

@@ -155,7 +155,7 @@ impl Night {
     }
 
     /// How many of those have an unconfirmed finding. No threshold or gate excuses one.
-    pub(super) fn unconfirmed(&self) -> u64 {
+    pub(crate) fn unconfirmed(&self) -> u64 {
         let has_one = |(_, record): &(&Unit, &Record)| record.failures().any(Signature::is_unconfirmed);
         self.clean_records().filter(has_one).count() as u64
     }

@@ -15,6 +15,7 @@ use std::time::Duration;
 use super::builds::Builds;
 use super::file::CampaignFile;
 use super::folder::CampaignFolder;
+use super::night::Night;
 use super::nights::Nights;
 use super::plan::{Plan, check_night};
 use super::setup::{self, Setup};
@@ -77,18 +78,11 @@ impl Nightly {
         self.path.join("nights.sqlite")
     }
 
-    /// Tonight's run. It is planned with fresh seeds unless one exists, or if `is_extra` asks for another.
+    /// Tonight's run, for the build with this label. It is planned with fresh seeds unless one exists, or if `is_extra` asks for
+    /// another. A changed build or campaign file gets a new run, also on the same date.
     ///
     /// # Errors
     /// [`Failure::Usage`] if the file is invalid, or the directory belongs to another campaign.
-    pub fn tonight(&self, file: &CampaignFile, is_extra: bool) -> Result<(CampaignFolder, Plan)> {
-        self.for_build(file, None, is_extra)
-    }
-
-    /// The same for the build with this label. A changed build or campaign file gets a new run, also on the same date.
-    ///
-    /// # Errors
-    /// As [`Self::tonight`].
     pub fn for_build(
         &self,
         file: &CampaignFile,
@@ -123,7 +117,7 @@ impl Nightly {
                 }
             }
             if !is_merged(latest) && has_findings(latest)? {
-                // The next run reports its bugs as new, because nobody has seen them.
+                // The next run reports its findings, because nobody has seen them.
                 Event::Abandoned.store(latest)?;
                 self.merge(latest)?;
             } else if !is_merged(latest) {
@@ -178,7 +172,7 @@ impl Nightly {
                 .map(|number| format!("{date}.{number}")),
         );
         let is_free =
-            |label: &String| !known.contains(label) && !self.path.join(label).join("plan.jsonl").is_file();
+            |label: &String| !known.contains(label) && CampaignFolder::open(&self.path.join(label)).is_err();
         // Labels must sort in the order of the runs, even if an earlier one was removed.
         labels.rev().take_while(is_free).last().ok_or_else(|| {
             Failure::Usage(format!(
@@ -196,9 +190,8 @@ pub fn is_merged(run: &CampaignFolder) -> bool {
 }
 
 fn has_findings(run: &CampaignFolder) -> Result<bool> {
-    Ok(Event::all(run)?
-        .iter()
-        .any(|event| matches!(event, Event::Found(_))))
+    let is_finding = |event: &Event| matches!(event, Event::Found(_) | Event::Unconfirmed { .. });
+    Ok(Event::all(run)?.iter().any(is_finding) || Night::of_folder(run)?.unconfirmed() > 0)
 }
 
 fn is_recent(run: &CampaignFolder) -> bool {

@@ -23,6 +23,8 @@ use crate::failure::{Failure, Result};
 use crate::rerun::quoted;
 use units::Places;
 
+pub use crate::compat::campaign::of_nights;
+
 /// So many shapes of a failure are shown that were known before.
 const SHAPES_MAX: usize = 3;
 
@@ -99,10 +101,7 @@ pub fn of_folder(folder: &CampaignFolder, partition: Partition) -> Result<PathBu
     let mut places = Places::of(folder.path());
     places.add(&night.plan.header.night, vec![PathBuf::from(".")]);
     let part = (partition != Partition::WHOLE).then(|| partition.to_string());
-    let command = format!(
-        "splitbrain campaign status {}",
-        quoted(&folder.path().display().to_string())
-    );
+    let command = "splitbrain campaign status .".to_owned();
     let told = Told {
         report: &report,
 
@@ -117,16 +116,6 @@ pub fn of_folder(folder: &CampaignFolder, partition: Partition) -> Result<PathBu
     told.write(folder.path(), "campaign")
 }
 
-/// Writes the page of each campaign beside the file of nights: `campaign.html`, or where the file has several campaigns
-/// `campaign-NAME.html`. Where another file of nights has a page of that name, this one's has the file's name in it as well. Returns
-/// their paths.
-///
-/// # Errors
-/// If the file cannot be read or a page not be written.
-pub fn of_nights(path: &Path) -> Result<Vec<PathBuf>> {
-    Dashboards::default().write(path)
-}
-
 /// What the pages of a database show beside its contents.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -136,10 +125,11 @@ pub struct Dashboards {
 }
 
 impl Dashboards {
-    /// Writes the pages of a database, as [`of_nights`] describes.
+    /// Writes the page of each campaign beside a database, and returns their paths. That is `campaign.html`, or
+    /// `campaign-NAME.html` if there are several. If another database has a page of that name, the name of this one is added.
     ///
     /// # Errors
-    /// As that.
+    /// If the database cannot be read, or a page cannot be written.
     pub fn write(&self, path: &Path) -> Result<Vec<PathBuf>> {
         let file = Nights::open(path)?;
         let campaigns = file.campaigns()?;
@@ -193,10 +183,7 @@ impl Dashboards {
                 is_alone: false,
                 file: Some(name.clone()),
                 part: None,
-                command: format!(
-                    "splitbrain campaign status {}{which}",
-                    quoted(&path.display().to_string())
-                ),
+                command: format!("splitbrain campaign status {}{which}", quoted(&name)),
             };
             pages.push(told.write(folder, &stem)?);
         }
@@ -262,6 +249,7 @@ impl Told<'_> {
     fn dashboard(&self, directory: &Path) -> Dashboard {
         let mut dashboard = Dashboard::from(self.campaign());
         dashboard.builds = self.report.build_lines();
+        dashboard.system_error = self.report.system_error();
         for entry in &self.report.bugs {
             let mut entry = entry.clone();
             let run = entry

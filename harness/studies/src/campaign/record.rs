@@ -157,7 +157,7 @@ impl Record {
     }
 
     /// The signatures of its findings.
-    pub(super) fn failures(&self) -> impl Iterator<Item = &Signature> {
+    pub(crate) fn failures(&self) -> impl Iterator<Item = &Signature> {
         self.signatures.iter().filter(|signature| !signature.is_warning())
     }
 

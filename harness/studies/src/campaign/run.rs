@@ -15,7 +15,7 @@ use super::plan::{Plan, Unit};
 use super::progress::Progress;
 use super::record::{Circumstances, Record};
 use super::search;
-use super::tracker::Tonight;
+use super::tracker::{BUILD_CHANGED, Event, Tonight};
 use crate::executor::retention::results_in;
 use crate::executor::status::roughly;
 use crate::executor::{Executor, Finished, Priority, this_program};
@@ -26,29 +26,47 @@ use crate::store;
 use crate::store::compaction::{self, Keep};
 use crate::utc::Utc;
 
-/// How a plan is carried out.
-#[derive(Clone, Copy, Debug)]
-pub struct RunOptions {
-    /// The part that is this machine's.
+pub use crate::compat::campaign::{RunOptions, run};
+
+/// How a plan is executed.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Execution {
+    /// The shard of this machine.
     pub partition: Partition,
-    /// How many runs side by side.
+    /// The number of parallel runs.
     pub jobs: usize,
-    /// In place of the plan's budget.
+    /// Overrides the plan's budget.
     pub budget: Option<Duration>,
-    /// Which runs stay whole.
+    /// The runs that are not compacted.
     pub keep: Keep,
-    /// Whether to run again what the harness or the host failed.
+    /// Whether to repeat the units that ended with a harness error and without a finding.
     pub retries_harness_errors: bool,
+    /// The label of the tested build.
+    pub build: Option<String>,
 }
 
-/// Carries out what is not finished of a plan. Returns the exit code of the signal that ended it, if one did.
+impl Default for Execution {
+    fn default() -> Self {
+        Self {
+            partition: Partition::WHOLE,
+            jobs: 1,
+            budget: None,
+            keep: Keep::All,
+            retries_harness_errors: false,
+            build: None,
+        }
+    }
+}
+
+/// Executes the remaining units of a plan. Returns the exit code of the signal that interrupted it, if one did.
 ///
 /// # Errors
-/// If a run cannot be started or its result not be kept; what was kept before stays.
-pub fn run(folder: &CampaignFolder, plan: &Plan, options: &RunOptions) -> Result<Option<Exit>> {
+/// If the build has changed, a run cannot be started, or its result cannot be stored. Earlier results remain.
+pub fn execute(folder: &CampaignFolder, plan: &Plan, options: &Execution) -> Result<Option<Exit>> {
     folder.check_room()?;
     store::check_writable(&folder.runs())?;
-    let builds = Builds::record(folder, plan, None)?;
+    let builds = Builds::record(folder, plan, options.build.as_deref())?;
     let budget = options.budget.or(plan.header.budget.map(|budget| budget.0));
     let mut tracker = Tonight::new(folder, plan, builds, budget)?;
     if let Some(interrupted) = tracker.replay(options.partition, options.keep)? {
@@ -61,16 +79,8 @@ pub fn run(folder: &CampaignFolder, plan: &Plan, options: &RunOptions) -> Result
     drop(campaign);
     match result? {
         Some(interrupted) => Ok(Some(interrupted)),
-        None => tracker.investigate(left),
+        None => tracker.investigate(left, options.keep),
     }
-}
-
-/// Gives the builds of a night a label, before its first run.
-///
-/// # Errors
-/// [`Failure::Host`](crate::failure::Failure::Host) if it has begun with another build.
-pub fn label_builds(folder: &CampaignFolder, plan: &Plan, label: &str) -> Result<()> {
-    Builds::record(folder, plan, Some(label)).map(drop)
 }
 
 struct Campaign<'a, 'b> {
@@ -101,7 +111,7 @@ impl<'a, 'b> Campaign<'a, 'b> {
     fn new(
         folder: &'a CampaignFolder,
         plan: &'a Plan,
-        options: &RunOptions,
+        options: &Execution,
         tracker: &'b mut Tonight<'a>,
     ) -> Result<Self> {
         let records = folder.records(plan)?;
@@ -140,7 +150,7 @@ impl<'a, 'b> Campaign<'a, 'b> {
     }
 
     fn play(&mut self) -> Result<Option<Exit>> {
-        let (mut over_budget, mut of_others) = (0, 0);
+        let (mut over_budget, mut of_others) = (Vec::new(), 0);
         let mut changed = Vec::new();
         // What fails stops new units; those that are running come to their end, and what they find is kept.
         let mut failure = None;
@@ -153,9 +163,9 @@ impl<'a, 'b> Campaign<'a, 'b> {
                     break;
                 };
                 // A new bug can be shrunk only while its build is there, so that takes precedence over further units.
-                let reserved = self.tracker.share * u32::from(self.tracker.has_unknown_bug);
+                let reserved = self.tracker.reserved;
                 if self.estimate.of(&self.plan.units[place]) > self.executor.left().saturating_sub(reserved) {
-                    over_budget += 1;
+                    over_budget.push(self.plan.units[place].id.clone());
                     continue;
                 }
                 if let Some(file) = &self.plan.units[place].described_by
@@ -182,8 +192,9 @@ impl<'a, 'b> Campaign<'a, 'b> {
         if let Some(failure) = failure {
             return Err(failure);
         }
-        if over_budget > 0 {
-            let units = output::plural(over_budget, "unit");
+        if !over_budget.is_empty() {
+            let units = output::plural(over_budget.len() as u64, "unit");
+            Event::OverBudget(over_budget).store(self.folder)?;
             output::note(&format!("{units} not run: the remaining budget is too small"));
         }
         if let Some(problem) = changed.first() {
@@ -277,11 +288,11 @@ impl<'a, 'b> Campaign<'a, 'b> {
             _ => child.was_interrupted,
         };
         if was_cut_short {
-            if let Some(results) = results.filter(|it| !it.assessment.findings.is_empty()) {
+            if let Some(results) = &results {
                 // The signal may have ended the node, but the crash may also be real.
                 let run = self.folder.store(unit).join("latest");
                 self.tracker
-                    .add_unconfirmed(format!("in an interrupted run: {}", results.reason), &run)?;
+                    .add_doubtful("in an interrupted run", results, &run)?;
             }
             // So that nobody takes it for a run that came to its end. That there was none yet is no trouble.
             let _ = fs::remove_file(self.folder.store(unit).join("latest"));
@@ -289,13 +300,8 @@ impl<'a, 'b> Campaign<'a, 'b> {
         }
         if let Err(failure) = self.tracker.builds.verify(&Target::of(unit), self.plan) {
             let latest = self.folder.store(unit).join("latest");
-            if let Some(results) = results.filter(|it| !it.assessment.findings.is_empty()) {
-                let run = latest.canonicalize().unwrap_or_default();
-                output::note(&format!(
-                    "not recorded, because its build is unknown: {}: {}",
-                    run.display(),
-                    results.reason
-                ));
+            if let Some(results) = &results {
+                self.tracker.add_doubtful(BUILD_CHANGED, results, &latest)?;
             }
             let _ = fs::remove_file(latest);
             return Err(failure);

@@ -25,7 +25,6 @@ use splitbrain_reports::results::{ClaimVerdict, RunResults};
 
 use super::plan::sha256;
 use crate::blame::is_of_updates;
-use crate::check::invariants;
 
 /// Digits of a signature's id.
 const ID_DIGITS: usize = 12;
@@ -102,10 +101,7 @@ impl Signature {
     /// Whether the cluster as a whole is at fault, and no read mode.
     #[must_use]
     pub fn is_of_cluster(&self) -> bool {
-        invariants::RULES
-            .iter()
-            .chain([&invariants::ELECTION])
-            .any(|rule| rule.of == self.read_mode)
+        crate::blame::is_of_cluster(&self.read_mode)
     }
 }
 

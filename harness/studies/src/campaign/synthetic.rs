@@ -1,6 +1,6 @@
 //! Made-up nights for the tests: real plans, with results that no run gave.
 
-use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use super::file::CampaignFile;
 use super::plan::{Plan, Unit};
@@ -48,4 +48,15 @@ pub(super) fn record(plan: &Plan, unit: &Unit, verdict: RunVerdict, name: &str) 
         }];
     }
     record
+}
+
+/// The record of the first unit of a plan, with these results.
+pub(super) fn record_of(plan: &Plan, results: &RunResults) -> Record {
+    let at = Circumstances {
+        started: String::new(),
+        wall_ms: None,
+        jobs: 1,
+        run: None,
+    };
+    Record::of(plan, &plan.units[0], results, at)
 }

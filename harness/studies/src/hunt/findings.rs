@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::record::{Found, Record};
-use crate::bugs::Occurrence;
+use crate::bugs::Identity;
 use crate::output::{paragraph, plural, wrap};
 
 /// The first run that failed in one way.
@@ -20,18 +20,7 @@ pub(super) struct Finding {
     pub(super) runs: u64,
     /// The bugs that no earlier run had shown.
     #[serde(skip)]
-    pub(super) bugs: Vec<Occurrence>,
-}
-
-impl Finding {
-    /// Whether its run showed this bug. One that needs no fault occurs under all faults too.
-    pub(super) fn covers(&self, other: &Occurrence) -> bool {
-        let same = |bug: &&Occurrence| {
-            bug.symptom.matches(&other.symptom) || bug.symptom.violates_same_claim(&other.symptom)
-        };
-        let mut same = self.bugs.iter().filter(same);
-        same.any(|bug| bug.suspects.is_empty() || other.is_of(&other.symptom, &bug.suspects))
-    }
+    pub(super) bugs: Vec<Identity>,
 }
 
 /// The summary of a hunt that has these findings.

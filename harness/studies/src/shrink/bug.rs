@@ -18,6 +18,7 @@ use splitbrain_reports::results::{Claim, RunResults, RunVerdict};
 
 use super::target::{Target, broken};
 use crate::blame::is_of_updates;
+use crate::bugs::{Occurrence, Symptom};
 
 /// The bug that is looked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +64,30 @@ impl Bug {
         let of_updates = promises.iter().any(|claim| is_of_updates(claim, results));
         let widest = of_updates.then_some(Self::Updates);
         widest.into_iter().chain(each(&promises)).collect()
+    }
+
+    /// Those that stand for one occurrence in a stored run.
+    pub(super) fn of(chosen: &Occurrence, results: &RunResults) -> Vec<Self> {
+        if chosen.symptom == Symptom::Updates {
+            let violations = results
+                .assessment
+                .confirmed()
+                .filter(|it| it.kind == FindingKind::Violation);
+            let shown = Self::Shown(violations.map(Target::of_finding).collect());
+            let is_wrong = broken(results)
+                .iter()
+                .any(|it| !it.claim_overridden && is_of_updates(it, results));
+            return is_wrong
+                .then_some(Self::Updates)
+                .into_iter()
+                .chain([shown])
+                .collect();
+        }
+        let findings = Symptom::with_findings(results).into_iter();
+        let same = findings.filter(|(it, _)| *it == chosen.symptom || chosen.companions.contains(it));
+        vec![Self::Shown(
+            same.map(|(_, finding)| Target::of_finding(finding)).collect(),
+        )]
     }
 
     /// The same for any kind of violation.
@@ -125,9 +150,18 @@ mod tests {
         assert!(!Bug::all(&crate::samples::run(&findings[..2]), false)[0].is_in(&assertion));
     }
 
-    use splitbrain_reports::results::ClaimVerdict;
+    #[test]
+    fn each_bug_of_a_run_can_be_chosen() {
+        let findings = &crate::samples::findings()[..5];
+        let results = crate::samples::run(findings);
+        for (chosen, occurrence) in Occurrence::all(&results).iter().enumerate() {
+            let bug = Bug::of(occurrence, &results).remove(0);
+            let shown = (0..5).filter(|at| bug.is_in(&crate::samples::run(&findings[*at..=*at])));
+            assert_eq!(Vec::from_iter(shown), [chosen]);
+        }
+    }
 
-    use splitbrain_reports::results::{EndedNode, RunVerdict};
+    use splitbrain_reports::results::{ClaimVerdict, EndedNode, RunVerdict};
 
     use super::*;
     use crate::shrink::target::tests::{breaking, target};

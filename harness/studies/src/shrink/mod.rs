@@ -48,6 +48,7 @@ use self::setup::Setup;
 use self::stored::Stored;
 use self::target::Target;
 use self::trial::{Bench, Trials};
+use crate::bugs::choose_bug;
 use crate::config::Speed;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -86,6 +87,9 @@ pub struct ShrinkOptions {
     /// the anomaly varies between runs]
     #[arg(long)]
     any_anomaly: bool,
+    /// Choose among the run's bugs by a part of the description [default: its violations, or else its crashes]
+    #[arg(long, value_name = "TEXT")]
+    bug: Option<String>,
     /// Do not reduce the number of nodes
     #[arg(long)]
     keep_nodes: bool,
@@ -120,6 +124,7 @@ impl ShrinkOptions {
             time_limit: Some(time_limit),
             same_nodes: false,
             any_anomaly: false,
+            bug: None,
             keep_nodes: false,
             speed,
             store: None,
@@ -142,6 +147,7 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
         return Err(Failure::Usage(format!("--{name} must be more than 0")));
     }
     let stored = Stored::open(&options.run)?;
+    sought(options, &stored)?;
     let speeds = stored.speeds(options.speed)?;
     splitbrain_nemesis::node::Node::display_from(stored.test.first_node());
     if options.same_nodes && stored.test.schedule.events.is_empty() {
@@ -289,6 +295,17 @@ fn choose_speed(
     Ok(chosen)
 }
 
+/// The bugs that may be shrunk, the widest first.
+fn sought(options: &ShrinkOptions, stored: &Stored) -> Result<Vec<Bug>> {
+    match &options.bug {
+        Some(wanted) => Ok(Bug::of(
+            &choose_bug(&stored.results, Some(wanted))?,
+            &stored.results,
+        )),
+        None => Ok(Bug::all(&stored.results, stored.has_planted_bug())),
+    }
+}
+
 /// Measures how often the run fails again, and by which of its failures mostly. None if it never does.
 fn measure(
     options: &ShrinkOptions,
@@ -308,7 +325,7 @@ fn measure(
     if options.same_nodes || stored.names_nodes() {
         ways.push(named);
     }
-    let mut bugs = Bug::all(&stored.results, stored.has_planted_bug());
+    let mut bugs = sought(options, stored).map_err(Stop::Failed)?;
     if options.any_anomaly {
         bugs = bugs.iter().map(Bug::of_any_kind).collect();
     }

@@ -151,3 +151,38 @@ fn one_night_never_mixes_builds_and_only_the_examples_of_open_bugs_outlive_it() 
         &["splitbrain repro a/runs/"],
     );
 }
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn a_bug_that_needs_no_fault_is_not_blamed_on_the_faults_of_its_test() {
+    let workspace = store();
+    let campaign = workspace
+        .read("campaign.toml")
+        .replace("repeats", "nemeses = [['pause:all']]\nrepeats");
+    workspace.write(
+        "campaign.toml",
+        &campaign.replace("rate", "concurrency = 4, fault-time = '300ms', rate"),
+    );
+    let found = night(&workspace, "alarm", "", 1);
+    assert_eq!(states(&found), ["new"]);
+    assert_eq!(found[0]["faults"], serde_json::json!([]));
+    assert_eq!(found[0]["shrunk"], true);
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn a_bug_does_not_hide_the_bug_of_another_fault_in_its_test() {
+    let workspace = store();
+    // The server keeps its data in memory, so every kill loses it. The budget is too small for shrinking.
+    let campaign = "name = 'store'\nbudget = '80s'\n[[matrix]]\nsystems = ['store.toml']\nseeds = [1]\n\
+                    nemeses = [['kill:all', 'pause:all']]\ntime-limit = '5s'\n\
+                    run = { rate = 400, keys = 30, mix = 'read=1,write=1,cas=0', fault-time = '300ms', fault-gap = '2s' }";
+    workspace.write("campaign.toml", campaign);
+    let mut faults = Vec::from_iter(
+        night(&workspace, "resume", "", 1)
+            .iter()
+            .map(|bug| bug["faults"].to_string()),
+    );
+    faults.sort();
+    assert_eq!(faults, [r#"["kill"]"#, r#"["pause"]"#]);
+}

@@ -59,7 +59,9 @@ fn head(report: &Report) -> String {
     let (campaign, night) = (cell(&header.campaign), cell(&header.night));
     let mut text = format!(
         "## {glyph} {}: {campaign}, campaign run {night}\n",
-        verdict_name(report.verdict())
+        report
+            .system_error()
+            .map_or(verdict_name(report.verdict()), |it| it.label())
     );
     let lines = [
         ("Build of", report.build_lines()),

@@ -24,7 +24,8 @@ impl Report {
         let (header, all) = (&night.plan.header, night.tally());
         let mut text = format!(
             "{}  {}, campaign run {}: {} of {} finished\n",
-            output::run_badge(self.verdict()),
+            self.system_error()
+                .map_or_else(|| output::run_badge(self.verdict()), output::error_badge),
             header.campaign,
             header.night,
             all.finished(),

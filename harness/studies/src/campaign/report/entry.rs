@@ -4,7 +4,7 @@ use std::path::{Component, Path, PathBuf};
 
 use serde::Serialize;
 use splitbrain_reports::build::Build;
-use splitbrain_reports::results::RunVerdict;
+use splitbrain_reports::results::{RunVerdict, SystemError};
 
 use super::Directories;
 use crate::bugs::{FailureRate, Faults};
@@ -22,6 +22,8 @@ pub(crate) struct Entry {
     pub(crate) system: String,
     /// Its symptom.
     pub(crate) title: String,
+    /// The other symptoms that count as the same bug.
+    variants: Vec<String>,
     /// The finding of its first run.
     pub(crate) summary: String,
     pub(crate) faults: Faults,
@@ -70,6 +72,8 @@ pub(crate) struct Entry {
     /// The verdict of a run that shows it.
     #[serde(skip)]
     pub(crate) verdict: RunVerdict,
+    #[serde(skip)]
+    pub(super) system_error: Option<SystemError>,
 }
 
 impl Entry {
@@ -79,13 +83,14 @@ impl Entry {
             id: bug.id.clone(),
             state: bug.state,
             system: bug.system.clone(),
-            title: bug.symptom.to_string(),
+            title: bug.identity.title(),
+            variants: bug.identity.variants.iter().map(ToString::to_string).collect(),
             summary: bug.summary.clone(),
-            faults: bug.faults.clone(),
-            shrunk: bug.is_shrunk,
+            faults: bug.identity.faults.clone(),
+            shrunk: bug.identity.is_shrunk,
             first_seen: bug.first_seen.clone(),
             last_seen: bug.last_seen.clone(),
-            first_bad_build: bug.first_bad_build.clone(),
+            first_bad_build: bug.identity.first_bad_build.clone(),
             last_good_build: bug.last_good_build.clone(),
             runs: bug.runs,
             failure_rate: bug.reproducers.first().map(|it| it.rate).unwrap_or_default(),
@@ -94,7 +99,7 @@ impl Entry {
             status: status(bug),
             run: None,
             command: bug.reproducers.iter().find_map(|it| it.command_line()),
-            selector: bug.symptom.selector(),
+            selector: bug.selector.clone(),
             reproduce: None,
             bisect: None,
             acknowledged: None,
@@ -105,7 +110,8 @@ impl Entry {
             is_undecided: false,
             has_spread: !bug.tonight.newly_failing.is_empty(),
             has_expired: false,
-            verdict: bug.symptom.verdict(),
+            verdict: bug.identity.symptom.verdict(),
+            system_error: bug.identity.symptom.system_error(),
         };
         entry.set_run(run);
         entry
@@ -178,6 +184,9 @@ impl Entry {
             true => format!("First seen on {}. {}", self.first_seen, self.status),
             false => format!("First bad build: {}. {}", self.first_bad_build, self.status),
         };
+        if self.is_open() && !self.variants.is_empty() {
+            text += &format!(" It also shows as: {}.", self.variants.join("; "));
+        }
         if self.is_open() && !self.shrunk && !self.faults.is_empty() {
             text += " It has not been shrunk, so its faults are only suspects.";
         }

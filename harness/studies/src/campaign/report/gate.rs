@@ -1,6 +1,6 @@
 //! The verdict of a nightly run, and the exit code of each gate.
 
-use splitbrain_reports::results::RunVerdict;
+use splitbrain_reports::results::{RunVerdict, SystemError};
 
 use super::Report;
 use crate::campaign::findings::FailOn;
@@ -12,6 +12,10 @@ use crate::run;
 /// Every gate requires that more than this share of the units ran, and that this share of those has a result, unless the campaign's
 /// thresholds allow less.
 const TESTED_PERCENT_MIN: u64 = 50;
+
+/// The error for `--fail-on new` without a database.
+pub(crate) const NO_HISTORY: &str = "finding new failures requires earlier results: merge the directory with `splitbrain \
+    campaign merge DIR -o nights.sqlite`, then run `campaign status` on that database";
 
 impl Report {
     /// The verdict, which no gate or known issue changes.
@@ -26,6 +30,20 @@ impl Report {
         present
             .chain(doubts)
             .fold(self.findings.verdict(), RunVerdict::max)
+    }
+
+    /// What the system did, if that is the only reason for the verdict of an error.
+    pub(in crate::campaign) fn system_error(&self) -> Option<SystemError> {
+        let mut records = self.findings.night.clean_records();
+        let is_of_host = !self.errors.is_empty()
+            || records
+                .any(|(unit, it)| it.verdict == RunVerdict::HarnessError && !self.is_explained(&unit.id));
+        let first = self
+            .bugs
+            .iter()
+            .filter(|bug| bug.is_present)
+            .find_map(|bug| bug.system_error);
+        first.filter(|_| self.verdict() == RunVerdict::HarnessError && !is_of_host)
     }
 
     /// What prevents a pass apart from the verdicts of the units and the bugs, a sentence each.
@@ -57,11 +75,7 @@ impl Report {
     /// [`Failure::Usage`] if the gate needs earlier nightly runs, and none are known.
     pub fn exit(&self, fail_on: FailOn) -> Result<Exit> {
         if fail_on == FailOn::New && !self.has_history {
-            return Err(Failure::Usage(
-                "finding new failures requires earlier results: merge the directory with `splitbrain campaign merge DIR \
-                 -o nights.sqlite`, then run `campaign status` on that database"
-                    .to_owned(),
-            ));
+            return Err(Failure::Usage(NO_HISTORY.to_owned()));
         }
         let night = &self.findings.night;
         let bugs = self
@@ -110,8 +124,14 @@ impl Report {
         }
         let (finished, conclusive) = (clean.finished(), clean.finished() - clean.unknown);
         let finished_min = u64::from(thresholds.finished_percent_min);
-        let has_run =
-            finished * 100 > clean.units * TESTED_PERCENT_MIN || finished * 100 >= clean.units * finished_min;
+        let is_allowed = finished * 100 >= clean.units * finished_min;
+        if self.lost_units > 0 && !is_allowed {
+            let units = plural(self.lost_units, "planned run");
+            return Some(format!(
+                "{units} did not run although the budget did not prevent it, as when a shard is lost"
+            ));
+        }
+        let has_run = is_allowed || finished * 100 > clean.units * TESTED_PERCENT_MIN;
         let unknown_max = (100 - TESTED_PERCENT_MIN).max(thresholds.unknown_percent_max.into());
         let is_enough = has_run && clean.unknown * 100 <= finished * unknown_max;
         (!is_enough || night.plan.units.is_empty()).then(|| {

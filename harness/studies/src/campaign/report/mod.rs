@@ -3,7 +3,7 @@
 mod entry;
 mod gate;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -11,6 +11,7 @@ use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunVerdict;
 
 pub(super) use self::entry::Entry;
+pub(crate) use self::gate::NO_HISTORY;
 use super::builds::Builds;
 use super::findings::Findings;
 use super::folder::CampaignFolder;
@@ -37,6 +38,8 @@ pub struct Report {
     pub(super) bug_verdicts: Vec<RunVerdict>,
     /// The unconfirmed findings of runs that are not units.
     pub(super) unconfirmed: Vec<String>,
+    /// The units that a shard should have run, and did not even skip for lack of time.
+    lost_units: u64,
     /// The failures of the harness or the host in units that also have findings.
     pub(super) errors: Vec<String>,
     /// What needs attention in the file of known issues or in the regression tests.
@@ -69,6 +72,7 @@ impl From<Findings> for Report {
             unfinished: None,
             bug_verdicts: Vec::new(),
             unconfirmed: Vec::new(),
+            lost_units: 0,
             errors: Vec::new(),
             notes: Vec::new(),
         }
@@ -146,8 +150,8 @@ impl Report {
             events = file.events(&header.campaign, name)?;
             ledger.add(night, &events);
             let verdict = |bug: &Bug| match bug.tonight.is_build_bad {
-                true => bug.symptom.verdict(),
-                false if bug.is_open() && !bug.tonight.replays.is_empty() => RunVerdict::Unknown,
+                true => bug.identity.symptom.verdict(),
+                false if is_undecided(bug, night, &events) => RunVerdict::Unknown,
                 false => RunVerdict::Pass,
             };
             bug_verdicts.push(ledger.bugs.iter().map(verdict).max().unwrap_or(RunVerdict::Pass));
@@ -171,11 +175,12 @@ impl Report {
     ) {
         let night = &self.findings.night.plan.header.night;
         self.builds = Event::builds(events).next().cloned().unwrap_or_default();
-        self.bugs = ledger
-            .bugs
-            .iter()
-            .map(|bug| Entry::new(bug, night, baseline, directories))
-            .collect();
+        let entry = |bug: &Bug| {
+            let mut entry = Entry::new(bug, night, baseline, directories);
+            entry.is_undecided = is_undecided(bug, &self.findings.night, events);
+            entry
+        };
+        self.bugs = ledger.bugs.iter().map(entry).collect();
         for issue in &known.0 {
             let (id, entry) = (&issue.id, self.bugs.iter_mut().find(|it| it.id == issue.id));
             self.notes.push(match (entry, &issue.expires) {
@@ -196,17 +201,7 @@ impl Report {
             });
         }
         self.bugs.sort_by_key(Entry::rank);
-        let is_tracking = events.contains(&Event::Tracking);
-        for bug in &mut self.bugs {
-            let is_planned = self
-                .findings
-                .night
-                .plan
-                .units
-                .iter()
-                .any(|unit| unit.product() == bug.system);
-            bug.is_undecided = is_tracking && is_planned && bug.is_open() && !bug.is_present;
-        }
+
         for bug in ledger.bugs.iter().filter(|bug| !bug.is_open()) {
             let problem = bug
                 .tonight
@@ -217,18 +212,30 @@ impl Report {
                 problem.map(|it| format!("the regression test of the bug {} was inconclusive: {it}", bug.id)),
             );
         }
-        let errors = events.iter().filter_map(|event| match event {
-            Event::Error(error) => Some(format!("harness error: {error}")),
-            _ => None,
-        });
-        self.errors = errors.collect();
-        let unconfirmed = events.iter().filter_map(|event| match event {
-            Event::Unconfirmed { summary, run } => {
-                Some(format!("{summary}; see {} of this campaign run", run.display()))
+        self.unconfirmed.clone_from(&ledger.unconfirmed);
+        self.add_events(events);
+    }
+
+    fn add_events(&mut self, events: &[Event]) {
+        let (mut warnings, mut skipped) = (BTreeSet::new(), BTreeSet::new());
+        for event in events {
+            match event {
+                Event::Error(error) => self.errors.push(format!("harness error: {error}")),
+                Event::Warning { name, summary, run } if warnings.insert(name) => {
+                    self.notes
+                        .push(format!("{summary}; see {} of this campaign run", run.display()));
+                }
+                Event::OverBudget(units) => skipped.extend(units),
+                _ => {}
             }
-            _ => None,
-        });
-        self.unconfirmed = unconfirmed.collect();
+        }
+        // Earlier releases recorded neither builds nor the units that they skipped.
+        if !self.builds.is_empty() {
+            let units = self.findings.night.units();
+            self.lost_units = units
+                .filter(|(unit, record)| record.is_none() && !skipped.contains(&unit.id))
+                .count() as u64;
+        }
     }
 
     /// The bugs that the summaries list: all but those that were fixed before this nightly run.
@@ -289,4 +296,12 @@ impl Report {
         };
         serde_json::to_string(&all).expect("a report is plain data") + "\n"
     }
+}
+
+/// Whether a bug is open, and a nightly run should have shown that it is present or fixed, but did neither.
+fn is_undecided(bug: &Bug, night: &Night, events: &[Event]) -> bool {
+    bug.is_open()
+        && !bug.tonight.is_build_bad
+        && events.contains(&Event::Tracking)
+        && night.plan.units.iter().any(|unit| unit.product() == bug.system)
 }

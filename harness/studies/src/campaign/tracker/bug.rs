@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_reports::build::Build;
 
 use super::reproducer::Reproducer;
-use crate::bugs::{Faults, Occurrence, Replay, Symptom};
+use crate::bugs::{Faults, Identity, Occurrence, Replay};
 use crate::campaign::plan::sha256;
 
 /// A bug is fixed when its clean replays would happen with at most this probability if it were still there.
@@ -49,36 +49,34 @@ pub(crate) struct Bug {
     pub(crate) id: String,
     pub(crate) state: State,
     pub(crate) system: String,
-    pub(crate) symptom: Symptom,
-    /// The other anomalies as which its first build has shown it.
-    pub(super) variants: Vec<Symptom>,
+    #[serde(flatten)]
+    pub(crate) identity: Identity,
     /// The finding of its first run.
     pub(crate) summary: String,
-    /// The faults that it needs.
-    pub(crate) faults: Faults,
+
     pub(crate) first_seen: String,
     pub(crate) last_seen: String,
     /// The nightly run on which it was last new or regressed, or spread to a test that had passed.
     pub(crate) changed: String,
     /// The nightly run on which it was last fixed.
     pub(crate) fixed_on: Option<String>,
-    /// The build with which it appeared or returned, and the one before.
-    pub(crate) first_bad_build: Build,
+    /// The build before the one with which it appeared or returned.
     pub(crate) last_good_build: Option<Build>,
     /// The number of runs that showed it.
     pub(crate) runs: u64,
     pub(crate) example: Option<StoredRun>,
+    /// The text that selects it among the bugs of its example.
+    #[serde(default)]
+    pub(crate) selector: String,
     pub(crate) reproducers: Vec<Reproducer>,
     /// The nightly run of its last replay.
     pub(super) last_replayed: String,
     /// Whether it was investigated since it appeared or returned.
     pub(super) is_investigated: bool,
-    /// Whether shrinking has established its faults.
-    pub(crate) is_shrunk: bool,
+
     /// The tests in which it occurred.
     pub(super) tests: BTreeSet<String>,
-    /// Other faults that were suspected in a run which shrinking showed to be this bug, with the build of that run.
-    pub(super) aliases: Vec<(Faults, Build)>,
+
     bad_builds: Vec<Build>,
     clean_replays: Vec<CleanReplay>,
     /// For a bug of an earlier release, on how many consecutive nightly runs its tests passed.
@@ -116,30 +114,29 @@ impl Activity {
 }
 
 impl Bug {
-    pub(super) fn new(system: &str, found: &Occurrence, faults: Faults, night: &str) -> Self {
-        let identity = serde_json::to_string(&(system, &found.symptom, &faults)).expect("it is plain data");
+    pub(super) fn new(system: &str, found: &Occurrence, faults: &Faults, build: &Build, night: &str) -> Self {
+        let identity = serde_json::to_string(&(system, &found.symptom, faults)).expect("it is plain data");
         Self {
             id: Self::id_of(&identity),
             state: State::New,
             system: system.to_owned(),
-            symptom: found.symptom.clone(),
-            variants: Vec::new(),
+            identity: Identity::new(found, build),
             summary: found.summary.clone(),
-            faults,
             first_seen: night.to_owned(),
             last_seen: night.to_owned(),
             changed: night.to_owned(),
             fixed_on: None,
-            first_bad_build: Build::default(),
+
             last_good_build: None,
             runs: 0,
             example: None,
+            selector: String::new(),
             reproducers: Vec::new(),
             last_replayed: String::new(),
             is_investigated: false,
-            is_shrunk: false,
+
             tests: BTreeSet::new(),
-            aliases: Vec::new(),
+
             bad_builds: Vec::new(),
             clean_replays: Vec::new(),
             quiet_nights: 0,
@@ -157,31 +154,7 @@ impl Bug {
 
     /// Whether its failure rate is not measured, or its faults are only suspects.
     pub(super) fn needs_investigation(&self) -> bool {
-        !self.is_investigated || !self.is_shrunk && !self.faults.is_empty()
-    }
-
-    /// Whether an occurrence on this build is this bug.
-    pub(super) fn explains(&self, found: &Occurrence, build: &Build) -> bool {
-        let is_alias = |(suspects, of): &(Faults, Build)| *suspects == found.suspects && of == build;
-        // No other bug can have been added to its first build. There, it may need any of its suspects until it is shrunk,
-        // and it occurs under all faults if it needs none.
-        let may_need = self.faults.is_empty() || !self.is_shrunk && !self.faults.is_disjoint(&found.suspects);
-        let shares_suspect = may_need && self.appeared_in(build);
-        let has_alias = self.faults.is_subset(&found.preceding) && self.aliases.iter().any(is_alias);
-        let has_cause = found.is_of(&found.symptom, &self.faults) || shares_suspect || has_alias;
-        has_cause && self.has_symptom(&found.symptom, build)
-    }
-
-    /// Whether it can have this symptom. A new anomaly on a later build may be another bug.
-    pub(super) fn has_symptom(&self, symptom: &Symptom, build: &Build) -> bool {
-        self.symptom.matches(symptom)
-            || self.variants.contains(symptom)
-            || self.appeared_in(build) && self.symptom.violates_same_claim(symptom)
-    }
-
-    /// Whether this is its first bad build. Builds that are not identified may differ.
-    fn appeared_in(&self, build: &Build) -> bool {
-        *build == self.first_bad_build && *build != Build::default()
+        !self.is_investigated || !self.identity.is_shrunk && !self.identity.faults.is_empty()
     }
 
     pub(super) fn is_in(&self, build: &Build) -> bool {
@@ -194,7 +167,7 @@ impl Bug {
         if !was_open {
             (self.state, self.is_investigated) = (State::Regressed, false);
             night.clone_into(&mut self.changed);
-            self.first_bad_build = build.clone();
+            self.identity.first_bad_build = build.clone();
             let mut clean = self.clean_replays.iter().rev().map(|it| &it.build);
             self.last_good_build = clean.find(|it| *it != build).cloned();
         }

@@ -33,6 +33,16 @@ pub(crate) enum Event {
         summary: String,
         run: PathBuf,
     },
+    /// What needs attention in a run that is not a unit, but changes no verdict. Reports show one of each `name`.
+    Warning {
+        name: String,
+        summary: String,
+        run: PathBuf,
+    },
+    /// The unit with this ID was repeated without the faults of its bugs.
+    Unmasked(String),
+    /// The units with these IDs did not fit into the budget.
+    OverBudget(Vec<String>),
 }
 
 /// A run that showed bugs.

@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use splitbrain_reports::results::RunResults;
+
 use super::bug::Bug;
 use super::event::{Event, Investigated};
 use super::reproducer::Reproducer;
-use super::tonight::{Interruption, Tonight};
+use super::tonight::{BUILD_CHANGED, Interruption, Tonight};
 use crate::bugs::{FailureRate, Faults, Occurrence, Replay, Symptom};
 use crate::executor::retention::{results_in, runs_below};
 use crate::executor::{Batches, parse_json, this_program};
@@ -16,13 +18,12 @@ use crate::failure::Result;
 use crate::output;
 use crate::shrink::record::{End, Shrunk};
 use crate::shrink::rule::Tally;
+use crate::store::compaction::Keep;
 
 /// Shrinking may take as long as this many runs,
 const SHRINK_RUNS: u32 = 12;
 /// and is not tried with time for fewer than these.
 const SHRINK_RUNS_MIN: u32 = 5;
-/// What a run takes beyond its load, roughly.
-const OVERHEAD: Duration = Duration::from_secs(3);
 /// How often a test is tried without its faults.
 const CONTROL_RUNS: u32 = 2;
 /// A run is repeated until it has failed this often,
@@ -37,12 +38,24 @@ struct Case<'a> {
     run: &'a Path,
     occurrence: &'a Occurrence,
     original: Reproducer,
+    /// When the investigation must end, on the executor's clock.
+    deadline: Duration,
+}
+
+/// A smaller test that shows the bug.
+struct Reduced {
+    /// The faults that the bug needs, unless shrinking ended before it had established them.
+    needs: Option<Faults>,
+    run: PathBuf,
+    test: Reproducer,
 }
 
 impl Tonight<'_> {
-    /// Investigates the bugs that are new or have returned, for at most the time that is `left`.
-    pub(crate) fn investigate(&mut self, left: Duration) -> Result<Interruption> {
+    /// Investigates the bugs that are new or have returned, and looks for those that they hide, for at most the time that
+    /// is `left`.
+    pub(crate) fn investigate(&mut self, left: Duration, keep: Keep) -> Result<Interruption> {
         let mut executor = Batches::new(Some(left.min(self.share)))?;
+        // The IDs of bugs and of units.
         let mut tried = BTreeSet::new();
         while executor.interrupted().is_none() {
             // An investigation can show that other occurrences are a known bug.
@@ -51,140 +64,185 @@ impl Tonight<'_> {
                 .bugs
                 .iter()
                 .filter(|bug| bug.needs_investigation() && !tried.contains(&bug.id));
-            let pending: Vec<_> = pending
-                .filter_map(|bug| Some((bug, bug.tonight.candidate.as_ref()?)))
-                .collect();
+            let mut pending =
+                Vec::from_iter(pending.filter_map(|bug| Some((bug, bug.tonight.candidate.as_ref()?))));
+            pending.sort_by_key(|(bug, _)| bug.is_investigated);
+            // New bugs come first. The others may have failed to shrink on many nights.
+            let has_new = pending.first().is_some_and(|(bug, _)| !bug.is_investigated);
+            let mut masked = self.masked(&ledger)?;
+            masked.retain(|it| !tried.contains(&it.unit.id));
+            if let Some(masked) = masked.first().filter(|_| !has_new) {
+                tried.insert(masked.unit.id.clone());
+                match masked.test.duration() <= executor.left() {
+                    true => self.unmask(&mut executor, masked, keep)?,
+                    false => self.leave_masked(masked.unit)?,
+                }
+                continue;
+            }
             let Some(&(bug, (run, occurrence, reproducer))) = pending.first() else {
                 break;
             };
             tried.insert(bug.id.clone());
             let is_here = self.directory.path().join(run).is_dir() && !reproducer.arguments.is_empty();
             if let (true, Some(_claimed)) = (is_here, self.directory.claim(self.lock_place(&bug.id))?) {
-                let (original, time) = (reproducer.clone(), executor.left() / pending.len() as u32);
+                let reserved = masked.first().map_or(Duration::ZERO, |it| it.test.wall_time());
+                let time = executor.left().saturating_sub(reserved.min(executor.left() / 2));
+                let deadline = executor.elapsed() + time / pending.len() as u32;
                 let case = Case {
                     bug,
                     run,
                     occurrence,
-                    original,
+                    original: reproducer.clone(),
+                    deadline,
                 };
-                self.examine(&mut executor, case, time)?;
+                self.examine(&mut executor, case)?;
             }
         }
         Ok(executor.interrupted())
     }
 
-    fn examine(&mut self, executor: &mut Batches, mut case: Case<'_>, time: Duration) -> Result<()> {
-        let (begun, run_time) = (executor.elapsed(), case.original.duration() + OVERHEAD);
-
-        let has_faults = !case.occurrence.preceding.is_empty();
-        let mut shrunk = None;
-        if has_faults && !case.bug.is_investigated {
-            shrunk = self.try_without_faults(executor, &case, begun + time)?;
+    fn examine(&mut self, executor: &mut Batches, mut case: Case<'_>) -> Result<()> {
+        let (has_faults, is_new) = (!case.occurrence.preceding.is_empty(), !case.bug.is_investigated);
+        let mut reduced = None;
+        if has_faults && is_new {
+            reduced = self.try_without_faults(executor, &case)?;
         }
-        let budget = (run_time * SHRINK_RUNS).min((begun + time).saturating_sub(executor.elapsed()));
-        if has_faults && shrunk.is_none() && budget >= run_time * SHRINK_RUNS_MIN {
-            output::note(&format!("shrinking bug {}: {}", case.bug.id, case.bug.symptom));
-            shrunk = self.shrink(executor, &mut case, budget)?;
+        let run_time = case.original.wall_time();
+        let budget = (run_time * SHRINK_RUNS).min(case.deadline.saturating_sub(executor.elapsed()));
+        if has_faults && reduced.is_none() && budget >= run_time * SHRINK_RUNS_MIN {
+            output::note(&format!(
+                "shrinking bug {}: {}",
+                case.bug.id,
+                case.occurrence.title()
+            ));
+            reduced = self.shrink(executor, &mut case, budget)?;
         }
-        if shrunk.is_none() && !case.bug.is_investigated {
-            self.measure(executor, &mut case, begun + time)?;
+        if reduced.is_none() && is_new {
+            case.original.rate = self.measure(executor, &case, &case.original, case.deadline)?;
         }
         // Without a measurement, the next run that shows the bug is investigated instead.
-        if shrunk.is_none() && case.original.rate.runs == 0 || executor.interrupted().is_some() {
+        if reduced.is_none() && case.original.rate.runs == 0 || executor.interrupted().is_some() {
             return Ok(());
         }
-        let (shrunk, smallest) = shrunk.map(|(faults, run, it)| ((faults, run), it)).unzip();
+        let (shrunk, smallest) = reduced.map(|it| (it.needs.zip(Some(it.run)), it.test)).unzip();
         let smallest = smallest.filter(|it| it.id() != case.original.id());
         Event::Investigated(Investigated {
             run: case.run.to_owned(),
             symptom: case.occurrence.symptom.clone(),
-            shrunk,
+            shrunk: shrunk.flatten(),
             reproducers: smallest.into_iter().chain([case.original]).collect(),
         })
         .store(self.directory)
     }
 
-    /// Runs the test without its faults. One failure proves that the bug needs none, and has the result of [`Self::shrink`].
-    fn try_without_faults(
+    /// Runs a test once, if it can end before `deadline`. Returns what it says about the bug, and its directory.
+    fn attempt(
         &mut self,
         executor: &mut Batches,
         case: &Case<'_>,
+        test: &Reproducer,
         deadline: Duration,
-    ) -> Result<Option<(Faults, PathBuf, Reproducer)>> {
-        let (symptom, mut control) = (&case.occurrence.symptom, case.original.without_faults());
-        let mut failed = None;
-        for attempt in 0..MEASURED_RUNS_MAX {
-            let is_done = if failed.is_some() {
-                control.rate.failed >= MEASURED_FAILURES
-            } else {
-                attempt >= CONTROL_RUNS
-            };
-            // Time for one run with the faults remains.
-            if is_done
-                || executor.elapsed() + 2 * control.duration() > deadline
-                || executor.interrupted().is_some()
-            {
-                break;
-            }
-            let command = self.command(&control, &control.target, &case.bug.id)?;
-            let Some(run) = self.execute(executor, command, &control.target)?.stored() else {
-                break;
-            };
-            let is_expected = |it: &Occurrence| it.symptom.matches(symptom);
-            self.add_extra_run(
-                (&case.bug.system, &control.target),
-                &run.results,
-                &run.directory,
-                is_expected,
-            )?;
-            let outcome = symptom.replayed(&run.results);
-            // The first failure selects this test, so it does not count.
-            control.rate.runs +=
-                u32::from(outcome == Replay::Clean || outcome == Replay::Failed && failed.is_some());
-            control.rate.failed += u32::from(outcome == Replay::Failed && failed.is_some());
-            failed = failed.or_else(|| {
-                self.relative(&run.directory)
-                    .filter(|_| outcome == Replay::Failed)
-            });
+    ) -> Result<Option<(Replay, PathBuf)>> {
+        if executor.elapsed() + test.duration() > deadline || executor.interrupted().is_some() {
+            return Ok(None);
         }
-        Ok(failed.map(|run| (Faults::new(), run, control)))
+        let command = self.command(test, &test.target, &case.bug.id)?;
+        let Some(run) = self.execute(executor, command, &test.target)?.stored() else {
+            return Ok(None);
+        };
+        let (mut bug, build) = (case.bug.identity.clone(), self.builds.of(&test.target));
+        if run.results.faults.is_empty() {
+            bug.faults.clear();
+        }
+        let is_expected = |it: &Occurrence| bug.explains(it, &build);
+        self.add_extra_run(
+            (&case.bug.system, &test.target),
+            &run.results,
+            &run.directory,
+            is_expected,
+        )?;
+        Ok(Some((bug.replayed(&run.results, &build), run.directory)))
     }
 
-    /// The faults that the bug needs, the shrunk run and its reproducer, if that run shows the same symptom.
+    /// Repeats a test, until its failure rate is known or the executor's clock reaches `deadline`.
+    fn measure(
+        &mut self,
+        executor: &mut Batches,
+        case: &Case<'_>,
+        test: &Reproducer,
+        deadline: Duration,
+    ) -> Result<FailureRate> {
+        let mut rate = test.rate;
+        for _ in 0..MEASURED_RUNS_MAX {
+            if rate.failed >= MEASURED_FAILURES {
+                break;
+            }
+            let Some((outcome, _)) = self.attempt(executor, case, test, deadline)? else {
+                break;
+            };
+            rate.runs += u32::from(outcome != Replay::Inconclusive);
+            rate.failed += u32::from(outcome == Replay::Failed);
+            let FailureRate { failed, runs } = rate;
+            output::note(&format!(
+                "repeating bug {}: {failed} of {runs} conclusive runs failed",
+                case.bug.id
+            ));
+        }
+        Ok(rate)
+    }
+
+    /// Runs the test without its faults. One failure proves that the bug needs none.
+    fn try_without_faults(&mut self, executor: &mut Batches, case: &Case<'_>) -> Result<Option<Reduced>> {
+        let mut test = case.original.without_faults();
+        // Time for one run with the faults remains.
+        let deadline = case.deadline.saturating_sub(test.duration());
+        for _ in 0..CONTROL_RUNS {
+            match self.attempt(executor, case, &test, deadline)? {
+                // This failure selects the test, so it does not count.
+                Some((Replay::Failed, run)) => {
+                    test.rate = self.measure(executor, case, &test, case.deadline)?;
+                    let needs = Some(Faults::new());
+                    return Ok(self.relative(&run).map(|run| Reduced { needs, run, test }));
+                }
+                Some((outcome, _)) => test.rate.runs += u32::from(outcome == Replay::Clean),
+                None => break,
+            }
+        }
+        Ok(None)
+    }
+
+    /// The result of `shrink`, if that shows the same symptom.
     fn shrink(
         &mut self,
         executor: &mut Batches,
         case: &mut Case<'_>,
         budget: Duration,
-    ) -> Result<Option<(Faults, PathBuf, Reproducer)>> {
+    ) -> Result<Option<Reduced>> {
         let (symptom, target) = (&case.occurrence.symptom, case.original.target.clone());
         let (mut command, store) = (this_program()?, self.store_of(&case.bug.id));
         command
             .args(["shrink", "--json"])
-            .arg(self.directory.path().join(case.run));
-        command
+            .arg(self.directory.path().join(case.run))
+            .arg(format!("--bug={}", case.occurrence.selector()))
             .arg(format!("--budget={}s", budget.as_secs()))
             .arg("--store")
             .arg(&store);
-        let child = self.execute(executor, command, &target)?;
+        let before = runs_below(&store);
+        let child = self.execute(executor, command, &target);
         // `shrink` keeps the runs that failed in another way, also if it has no result.
-        for run in runs_below(&store) {
-            if let Some(results) = results_in(&run) {
-                // The trials are too short to distinguish lost writes from stale reads reliably.
-                let is_expected = |it: &Occurrence| {
-                    it.symptom.matches(symptom)
-                        || it.symptom == Symptom::Updates && matches!(symptom, Symptom::StaleReads { .. })
-                };
-                self.add_extra_run((&case.bug.system, &target), &results, &run, is_expected)?;
+        for run in runs_below(&store).iter().filter(|run| !before.contains(run)) {
+            match (results_in(run), &child) {
+                (Some(results), Ok(_)) => self.add_trial(case, &results, run)?,
+                (Some(results), Err(_)) => self.add_doubtful(BUILD_CHANGED, &results, run)?,
+                (None, _) => {}
             }
         }
-        let Some(shrunk) = parse_json::<Shrunk>(&child.output.stdout) else {
+        let Some(shrunk) = parse_json::<Shrunk>(&child?.output.stdout) else {
             return Ok(None);
         };
         let occurrences = results_in(&shrunk.run)
-            .iter()
-            .flat_map(Occurrence::all)
-            .collect::<Vec<_>>();
+            .into_iter()
+            .flat_map(|it| Occurrence::all(&it));
         let same = occurrences.into_iter().find(|it| it.symptom.matches(symptom));
         let (Some(same), Some(run)) = (same, self.relative(&shrunk.run)) else {
             return Ok(None);
@@ -196,45 +254,59 @@ impl Tonight<'_> {
         if shrunk.repetitions.is_none() && !shrunk.same_nodes {
             case.original.rate = rate(shrunk.whole);
         }
-        let mut reproducer = Reproducer::of_run(&shrunk.run, &target)?;
-        reproducer.rate = rate(shrunk.again);
-        let faults = if shrunk.end == End::Minimal {
-            same.preceding
-        } else {
-            same.suspects
-        };
-        Ok(Some((faults, run, reproducer)))
+        let mut test = Reproducer::of_run(&shrunk.run, &target)?;
+        test.rate = rate(shrunk.again);
+        Ok(Some(Reduced {
+            needs: needed_faults(shrunk.end, same),
+            run,
+            test,
+        }))
     }
 
-    /// Repeats the original run, until the executor's clock reaches `deadline`.
-    fn measure(&mut self, executor: &mut Batches, case: &mut Case<'_>, deadline: Duration) -> Result<()> {
-        let (build, original) = (self.builds.of(&case.original.target), &mut case.original);
-        for _ in 0..MEASURED_RUNS_MAX {
-            let has_time =
-                executor.elapsed() + original.duration() <= deadline && executor.interrupted().is_none();
-            if !has_time || original.rate.failed >= MEASURED_FAILURES {
-                break;
-            }
-            let command = self.command(original, &original.target, &case.bug.id)?;
-            let Some(run) = self.execute(executor, command, &original.target)?.stored() else {
-                break;
-            };
-            let is_expected = |it: &Occurrence| case.bug.explains(it, &build);
-            self.add_extra_run(
-                (&case.bug.system, &original.target),
-                &run.results,
-                &run.directory,
-                is_expected,
-            )?;
-            let outcome = self.outcome(case.bug, &original.target, &run.results);
-            original.rate.runs += u32::from(outcome != Replay::Inconclusive);
-            original.rate.failed += u32::from(outcome == Replay::Failed);
-            let FailureRate { failed, runs } = original.rate;
-            output::note(&format!(
-                "repeating bug {}: {failed} of {runs} conclusive runs failed",
+    /// Records what a trial of `shrink` showed besides the bug.
+    fn add_trial(&mut self, case: &Case<'_>, results: &RunResults, run: &Path) -> Result<()> {
+        let symptom = &case.occurrence.symptom;
+        let is_too_short = matches!(symptom, Symptom::StaleReads { .. })
+            && Symptom::all(results).contains(&Symptom::Updates)
+            && Symptom::are_all_missed_writes(results);
+        if is_too_short {
+            let summary = format!(
+                "a shortened test of the bug {} ended without returning the writes that its reads missed, so they may be lost",
                 case.bug.id
-            ));
+            );
+            self.add_warning(&case.bug.id, summary, run)?;
         }
-        Ok(())
+        let is_expected = |it: &Occurrence| match it.symptom {
+            Symptom::Updates if is_too_short => true,
+            _ => it.symptom.matches(symptom) && it.location == case.occurrence.location,
+        };
+        self.add_extra_run(
+            (&case.bug.system, &case.original.target),
+            results,
+            run,
+            is_expected,
+        )
+    }
+}
+
+/// The faults of a shrunk run, if they are all needed. One type is, because the test has passed without any.
+fn needed_faults(end: End, shrunk: Occurrence) -> Option<Faults> {
+    (end == End::Minimal || shrunk.preceding.len() <= 1).then_some(shrunk.preceding)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unfinished_shrink_does_not_establish_several_faults() {
+        let needs = |end, kinds: &[&str]| {
+            let faults = Faults::from_iter(kinds.iter().map(|it| (*it).to_owned()));
+            needed_faults(end, Occurrence::new(Symptom::Updates, "", faults.clone(), faults))
+                .map(|it| it.len())
+        };
+        assert_eq!(needs(End::Minimal, &["kill", "pause"]), Some(2));
+        assert_eq!(needs(End::Budget, &["kill", "pause"]), None);
+        assert_eq!(needs(End::Budget, &["kill"]), Some(1));
     }
 }

@@ -1,6 +1,7 @@
 //! Derives the state of all bugs from the events of each nightly run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::build::Build;
@@ -9,10 +10,11 @@ use splitbrain_reports::results::RunVerdict;
 use super::bug::{Activity, Bug, State, StoredRun};
 use super::event::{Event, Found, Investigated, Replayed};
 use super::legacy;
-use crate::bugs::{Occurrence, Replay};
+use crate::bugs::{Faults, Occurrence, Replay};
 use crate::campaign::builds::{Builds, Target};
 use crate::campaign::night::Night;
 use crate::campaign::plan::Unit;
+use crate::campaign::signature::Signature;
 
 /// The bugs of a campaign after some nightly run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -25,6 +27,26 @@ pub(crate) struct Ledger {
     configurations: BTreeSet<String>,
     /// The latest nightly run, if it was abandoned.
     abandoned: Option<String>,
+    /// The unconfirmed findings that no unit of the latest nightly run has, a sentence each.
+    #[serde(default)]
+    pub(crate) unconfirmed: Vec<String>,
+    /// Those of the units of an abandoned run.
+    #[serde(default)]
+    unseen: Vec<String>,
+}
+
+/// An occurrence, with its run and its investigation.
+struct Observation<'a> {
+    found: &'a Found,
+    occurrence: &'a Occurrence,
+    investigation: Option<&'a Investigated>,
+}
+
+impl Observation<'_> {
+    /// The faults that it needs, if shrinking has established them.
+    fn needs(&self) -> Option<&Faults> {
+        self.investigation?.shrunk.as_ref().map(|(faults, _)| faults)
+    }
 }
 
 /// The nightly run that is being added.
@@ -51,6 +73,7 @@ impl Ledger {
                 false => bug.state = bug.state.max(State::Open),
             }
         }
+        self.add_unconfirmed(night, events);
         self.abandoned = events
             .contains(&Event::Abandoned)
             .then(|| context.name.to_owned());
@@ -76,6 +99,30 @@ impl Ledger {
             .collect();
         self.configurations
             .extend(tested.into_values().map(configuration_of));
+    }
+
+    /// Nobody has seen the unconfirmed findings of an abandoned run, so the next one reports them too.
+    fn add_unconfirmed(&mut self, night: &Night, events: &[Event]) {
+        if self.abandoned.is_none() {
+            self.unconfirmed.clear();
+        }
+        self.unconfirmed.append(&mut self.unseen);
+        let name = &night.plan.header.night;
+        let sentence = |summary: &str, run: &Path| {
+            format!("{summary}; see {} of the campaign run {name}", run.display())
+        };
+        self.unconfirmed
+            .extend(events.iter().filter_map(|event| match event {
+                Event::Unconfirmed { summary, run } => Some(sentence(summary, run)),
+                _ => None,
+            }));
+        if events.contains(&Event::Abandoned) {
+            let records = night.clean_records().map(|(_, record)| record);
+            let records = records.filter(|it| it.failures().any(Signature::is_unconfirmed));
+            self.unseen.extend(
+                records.map(|it| sentence(&it.reason, Path::new(it.run.as_deref().unwrap_or("runs")))),
+            );
+        }
     }
 
     /// A build that has shown a bug has it, even if no run of this nightly run meets it.
@@ -111,72 +158,79 @@ impl Ledger {
                 let is_of = |it: &&&Investigated| {
                     Some(&it.run) == found.run.as_ref() && it.symptom == occurrence.symptom
                 };
-                all.push((found, occurrence, investigations.iter().find(is_of).copied()));
+                let investigation = investigations.iter().find(is_of).copied();
+                all.push(Observation {
+                    found,
+                    occurrence,
+                    investigation,
+                });
             }
         }
         // The best evidence defines a bug, and the rest is matched against it. A replay also shows the bug that it was
         // made for, so a unit is the better reproducer.
-        all.sort_by_key(|(found, occurrence, investigation)| {
-            let is_shrunk = investigation.is_some_and(|it| it.shrunk.is_some());
-            let faults = (occurrence.suspects.len(), occurrence.preceding.len());
+        all.sort_by_key(|it| {
             (
-                !is_shrunk,
-                investigation.is_none(),
-                found.unit.is_none(),
-                occurrence.symptom.is_vague(),
-                faults,
+                it.needs().is_none(),
+                it.investigation.is_none(),
+                it.found.unit.is_none(),
+                it.occurrence.symptom.is_vague(),
+                (it.occurrence.suspects.len(), it.occurrence.preceding.len()),
             )
         });
-        for (found, occurrence, investigation) in all {
-            self.add_occurrence(context, found, occurrence, investigation);
+        for observation in &all {
+            self.add_observation(context, observation);
         }
     }
 
-    fn add_occurrence(
-        &mut self,
-        context: &Context<'_>,
-        found: &Found,
-        occurrence: &Occurrence,
-        investigation: Option<&Investigated>,
-    ) {
-        let build = context.builds.of(&found.reproducer.target);
-        let shrunk = investigation.and_then(|it| it.shrunk.as_ref());
-        let unit = found.unit.as_deref().and_then(|id| context.units.get(id));
-        let test = unit.map(|unit| test_of(unit));
-        let passed = test.as_ref().and_then(|test| self.passed.get(test));
-        let passed = passed
-            .filter(|builds| !builds.contains(&build))
-            .and_then(|builds| builds.last());
-        let has_faults = |bug: &Bug| shrunk.is_some_and(|(faults, _)| bug.faults == *faults);
-        let is_same = |bug: &Bug| match shrunk {
-            _ if has_faults(bug) => bug.has_symptom(&occurrence.symptom, &build),
-            Some(_) if bug.is_shrunk => false,
-            _ => bug.explains(occurrence, &build),
+    /// The place of the known bug that fits an observation best.
+    fn find(&self, seen: &Observation<'_>, unit: Option<&Unit>, build: &Build) -> Option<usize> {
+        let is_same = |bug: &Bug| match seen.needs() {
+            Some(needs) => bug.identity.explains_shrunk(seen.occurrence, needs, build),
+            None => bug.identity.explains(seen.occurrence, build),
         };
         // Settings that were never tested may have a bug of their own, with the symptom of a known one.
         let is_tested = unit.is_none_or(|unit| self.configurations.contains(&configuration_of(unit)));
-        let bugs = (0..)
-            .zip(&self.bugs)
-            .filter(|(_, bug)| is_tested || bug.state == State::New);
-        let candidates = bugs.filter(|(_, bug)| bug.system == found.system && is_same(bug));
+        let is_candidate = |bug: &Bug| {
+            (is_tested || bug.state == State::New) && bug.system == seen.found.system && is_same(bug)
+        };
+        let test = unit.map(test_of);
         let has_test = |bug: &Bug| match &test {
             Some(test) => bug.tests.contains(test),
-            None => bug.reproducers.iter().any(|it| it.id() == found.reproducer.id()),
+            None => bug
+                .reproducers
+                .iter()
+                .any(|it| it.id() == seen.found.reproducer.id()),
         };
         // An occurrence that also fits an open bug of its test is no evidence that a fixed one has returned.
         let rank = |bug: &Bug| {
             (
-                !has_faults(bug),
+                seen.needs() != Some(&bug.identity.faults),
                 !has_test(bug),
                 !bug.is_open(),
-                bug.symptom != occurrence.symptom,
+                bug.identity.symptom != seen.occurrence.symptom,
             )
         };
-        let known = candidates.min_by_key(|(_, bug)| rank(bug));
-        let at = known.map(|(at, _)| at).unwrap_or_else(|| {
-            let faults = shrunk.map_or(&occurrence.suspects, |(faults, _)| faults);
-            let mut bug = Bug::new(&found.system, occurrence, faults.clone(), context.name);
-            (bug.first_bad_build, bug.last_good_build) = (build.clone(), passed.cloned());
+        let candidates = (0..).zip(&self.bugs).filter(|(_, bug)| is_candidate(bug));
+        candidates.min_by_key(|(_, bug)| rank(bug)).map(|(at, _)| at)
+    }
+
+    fn add_observation(&mut self, context: &Context<'_>, seen: &Observation<'_>) {
+        let build = context.builds.of(&seen.found.reproducer.target);
+        let unit = seen
+            .found
+            .unit
+            .as_deref()
+            .and_then(|id| context.units.get(id).copied());
+        let test = unit.map(test_of);
+        let passed = test.as_ref().and_then(|test| self.passed.get(test));
+        let last_good = passed
+            .filter(|builds| !builds.contains(&build))
+            .and_then(|builds| builds.last())
+            .cloned();
+        let at = self.find(seen, unit, &build).unwrap_or_else(|| {
+            let faults = seen.needs().unwrap_or(&seen.occurrence.suspects);
+            let mut bug = Bug::new(&seen.found.system, seen.occurrence, faults, &build, context.name);
+            bug.last_good_build.clone_from(&last_good);
             while self.bugs.iter().any(|known| known.id == bug.id) {
                 bug.id = Bug::id_of(&bug.id);
             }
@@ -185,30 +239,18 @@ impl Ledger {
         });
         let bug = &mut self.bugs[at];
         bug.confirm(&build, context.name);
-        match bug.symptom.matches(&occurrence.symptom) {
-            true => bug.symptom.refine(&occurrence.symptom),
-            false if bug.variants.contains(&occurrence.symptom) => {}
-            false => bug.variants.push(occurrence.symptom.clone()),
+        if bug.needs_investigation() {
+            keep_evidence(bug, context.name, seen);
         }
-        let needs_evidence = bug.needs_investigation();
-        if let Some((faults, _)) = shrunk {
-            (bug.faults, bug.is_shrunk) = (faults.clone(), true);
-        }
+        bug.identity.add(seen.occurrence, seen.needs(), &build);
         context.name.clone_into(&mut bug.last_seen);
         (bug.runs, bug.tonight.runs) = (bug.runs + 1, bug.tonight.runs + 1);
         if let Some((unit, test)) = unit.zip(test) {
             bug.tonight.units.insert(unit.id.clone());
-            if bug.tests.insert(test) && passed.is_some() && bug.state == State::Open {
+            if bug.tests.insert(test) && last_good.is_some() && bug.state == State::Open {
                 bug.tonight.newly_failing.insert(unit.conditions());
                 context.name.clone_into(&mut bug.changed);
             }
-        }
-        if shrunk.is_some() && !bug.explains(occurrence, &build) {
-            bug.aliases.retain(|(_, of)| *of == build);
-            bug.aliases.push((occurrence.suspects.clone(), build));
-        }
-        if needs_evidence {
-            keep_evidence(bug, context.name, found, occurrence, investigation);
         }
     }
 
@@ -258,21 +300,23 @@ fn configuration_of(unit: &Unit) -> String {
 }
 
 /// Keeps the reproducers and the example of an investigation, or else a run for one.
-fn keep_evidence(
-    bug: &mut Bug,
-    night: &str,
-    found: &Found,
-    occurrence: &Occurrence,
-    investigation: Option<&Investigated>,
-) {
-    let stored = |path: &std::path::PathBuf| StoredRun {
-        night: night.to_owned(),
-        path: path.clone(),
+fn keep_evidence(bug: &mut Bug, night: &str, seen: &Observation<'_>) {
+    let Observation {
+        found,
+        occurrence,
+        investigation,
+    } = *seen;
+    let set_example = |bug: &mut Bug, path: &Path| {
+        bug.example = Some(StoredRun {
+            night: night.to_owned(),
+            path: path.to_owned(),
+        });
+        bug.selector = occurrence.selector();
     };
     match investigation {
         Some(it) => {
             bug.add_reproducers(it.reproducers.clone());
-            bug.example = Some(stored(it.shrunk.as_ref().map_or(&it.run, |(_, run)| run)));
+            set_example(bug, it.shrunk.as_ref().map_or(&it.run, |(_, run)| run));
             bug.is_investigated = true;
         }
         None if bug.tonight.candidate.is_some() => {}
@@ -282,7 +326,7 @@ fn keep_evidence(
             }
             if let Some(run) = &found.run {
                 if !bug.is_investigated {
-                    bug.example = Some(stored(run));
+                    set_example(bug, run);
                 }
                 bug.tonight.candidate = Some((run.clone(), occurrence.clone(), found.reproducer.clone()));
             }

@@ -17,12 +17,7 @@ pub(super) fn found(unit: &Unit, record: &Record) -> Option<Found> {
     let kinds = unit.nemesis.iter().filter_map(|name| name.split(':').next());
     let occurrence = |signature| {
         let faults: Faults = kinds.clone().map(str::to_owned).collect();
-        Occurrence {
-            symptom: symptom(signature),
-            summary: record.reason.clone(),
-            preceding: faults.clone(),
-            suspects: faults,
-        }
+        Occurrence::new(symptom(signature), &record.reason, faults.clone(), faults)
     };
     let confirmed = record.failures().filter(|it| !it.is_unconfirmed());
     let occurrences: Vec<Occurrence> = confirmed.map(occurrence).collect();

@@ -13,8 +13,9 @@ mod reproducer;
 #[cfg(test)]
 mod tests;
 mod tonight;
+mod unmasking;
 
 pub(super) use bug::{Bug, State, StoredRun};
 pub(super) use event::Event;
 pub(super) use ledger::Ledger;
-pub(super) use tonight::Tonight;
+pub(super) use tonight::{BUILD_CHANGED, Tonight};

@@ -8,7 +8,7 @@ use super::bug::Bug;
 use super::event::{Event, Replayed};
 use super::reproducer::Reproducer;
 use super::tonight::{Interruption, Tonight};
-use crate::bugs::{Occurrence, Replay};
+use crate::bugs::Replay;
 use crate::campaign::builds::Target;
 use crate::campaign::partition::Partition;
 use crate::config::draw_seed;
@@ -75,21 +75,8 @@ impl Tonight<'_> {
         let (outcome, problem) = match child.stored() {
             Some(run) => {
                 self.add_extra_run((&bug.system, &target), &run.results, &run.directory, |_| false)?;
-                let outcome = self.outcome(bug, &target, &run.results);
-                match run.results.verdict {
-                    RunVerdict::Pass => (
-                        outcome,
-                        "the test no longer has the claim or the assertion that failed".to_owned(),
-                    ),
-                    _ => (
-                        outcome,
-                        run.results
-                            .assessment
-                            .gaps
-                            .first()
-                            .map_or(run.results.reason, |gap| gap.detail.clone()),
-                    ),
-                }
+                let outcome = bug.identity.replayed(&run.results, &self.builds.of(&target));
+                (outcome, why_inconclusive(run.results))
             }
             None => (
                 Replay::Inconclusive,
@@ -119,15 +106,14 @@ impl Tonight<'_> {
         };
         Event::Replayed(replayed).store(self.directory).map(|()| true)
     }
+}
 
-    /// The same symptom after other faults may be another bug, which says nothing about this one.
-    pub(super) fn outcome(&self, bug: &Bug, target: &Target, results: &RunResults) -> Replay {
-        let build = self.builds.of(target);
-        match bug.symptom.replayed(results) {
-            _ if Occurrence::all(results).iter().any(|it| bug.explains(it, &build)) => Replay::Failed,
-            Replay::Failed => Replay::Inconclusive,
-            outcome => outcome,
-        }
+/// The reason for a replay that is neither a failure nor clean.
+fn why_inconclusive(results: RunResults) -> String {
+    match (results.verdict, results.assessment.gaps.first()) {
+        (RunVerdict::Pass, _) => "the test no longer has the claim or the assertion that failed".to_owned(),
+        (_, Some(gap)) => gap.detail.clone(),
+        (_, None) => results.reason,
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::bugs::FailureRate;
+use crate::bugs::{FailureRate, Faults};
 use crate::campaign::builds::Target;
 use crate::campaign::plan::{Unit, sha256};
 use crate::executor::run_command;
@@ -16,7 +16,9 @@ use crate::test_file::Test;
 use crate::{rerun, schedule_file};
 
 /// The options that say where a run's files are, and not what it tests.
-const LOCATIONS: [&str; 3] = ["store", "name", "schedule"];
+const LOCATIONS: [&str; 3] = ["--store=", "--name=", "--schedule="];
+/// What a run takes beyond its load, roughly.
+const OVERHEAD: Duration = Duration::from_secs(3);
 
 const FAULT_OPTIONS: [&str; 4] = ["--nemesis=", "--fault-", "--timing=", "--writes-avoid-faults="];
 
@@ -50,9 +52,8 @@ impl Reproducer {
     /// The test of a stored run. The run may name a copy of the system file, so the caller knows the `target` better.
     pub(super) fn of_run(directory: &Path, target: &Target) -> Result<Self> {
         let test = Test::read(&RunFolder::open(directory)?.test_json())?;
-        let options = rerun::arguments(&test, test.has_all_read_modes).into_iter();
-        let options = options.filter(|(flag, _)| !LOCATIONS.contains(flag));
-        let words: Vec<String> = options.map(|(flag, value)| format!("--{flag}={value}")).collect();
+        let mut words = rerun::words(&test, test.has_all_read_modes);
+        words.retain(|word| !LOCATIONS.iter().any(|it| word.starts_with(it)));
         let schedule = || schedule_file::to_toml(&test.schedule, &[], test.first_node());
         Ok(Self {
             target: target.clone(),
@@ -79,6 +80,33 @@ impl Reproducer {
         }
     }
 
+    /// The same test without these types of fault, if it has some of them and also others.
+    pub(super) fn without(&self, faults: &Faults) -> Option<Self> {
+        let is_kept = |item: &&str| !faults.contains(item.split([':', '=']).next().unwrap_or_default());
+        let kept = |list: &str| Vec::from_iter(list.split(',').filter(is_kept)).join(",");
+        let nemesis = self
+            .arguments
+            .iter()
+            .find_map(|it| it.strip_prefix("--nemesis="))?;
+        if kept(nemesis).is_empty() || kept(nemesis) == nemesis {
+            return None;
+        }
+        let arguments = self
+            .arguments
+            .iter()
+            .filter_map(|word| match word.split_once('=') {
+                Some((flag @ ("--nemesis" | "--fault-weights"), list)) => Some(kept(list))
+                    .filter(|it| !it.is_empty())
+                    .map(|it| format!("{flag}={it}")),
+                _ => Some(word.clone()),
+            });
+        Some(Self {
+            arguments: arguments.collect(),
+            rate: FailureRate::default(),
+            ..self.clone()
+        })
+    }
+
     /// Identifies the test, whatever its target and its rate.
     pub(super) fn id(&self) -> String {
         let text = serde_json::to_string(&(&self.arguments, &self.schedule)).expect("they are strings");
@@ -87,6 +115,11 @@ impl Reproducer {
 
     pub(super) fn duration(&self) -> Duration {
         Duration::from_millis(self.load_ms)
+    }
+
+    /// How long a run of it takes, roughly.
+    pub(super) fn wall_time(&self) -> Duration {
+        self.duration() + OVERHEAD
     }
 
     /// The command that runs it against `target`, in `store`.

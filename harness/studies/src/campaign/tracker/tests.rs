@@ -60,12 +60,8 @@ impl Story {
         night.records[place] = Some(synthetic::record(&night.plan, unit, RunVerdict::Violation, "a"));
         night.records[place].as_mut().unwrap().verdict = symptom.verdict();
         if !events.is_empty() {
-            let occurrence = Occurrence {
-                symptom: symptom.clone(),
-                summary: format!("summary: {symptom}"),
-                preceding: unit.nemesis.iter().cloned().collect(),
-                suspects: faults(suspects),
-            };
+            let preceding = unit.nemesis.iter().cloned().collect();
+            let occurrence = Occurrence::new(symptom.clone(), "a summary", preceding, faults(suspects));
             events.push(Event::Found(Found {
                 system: unit.subject(),
                 unit: Some(unit.id.clone()),
@@ -292,9 +288,14 @@ fn a_known_issue_passes_every_gate_until_it_expires_or_is_fixed() {
 }
 
 #[test]
-fn a_night_that_ran_at_most_half_of_its_plan_passes_no_gate() {
+fn a_night_that_lost_a_shard_or_had_time_for_at_most_half_of_its_plan_passes_no_gate() {
     let mut story = Story::default();
-    story.on("a").nights[0].0.records[2] = None;
+    let (night, _) = &mut story.on("a").nights[0];
+    night.records[2] = None;
+    let skipped = Event::OverBudget(night.plan.units[1..].iter().map(|it| it.id.clone()).collect());
+
+    story.expect(&[], Exit::Unknown);
+    story.nights[0].1.push(skipped);
     story.expect(&[], Exit::Pass);
     story.nights[0].0.records[1] = None;
     story.expect(&[], Exit::Unknown);
@@ -438,4 +439,53 @@ fn junit_names_are_the_same_every_night() {
         )
     };
     assert!(names(1).len() == 4 && names(1) == names(2));
+}
+
+#[test]
+fn the_unconfirmed_findings_of_an_abandoned_night_are_reported_once_by_the_next() {
+    let mut story = Story::default();
+    let (night, events) = &mut story.on("a").nights[0];
+    let unconfirmed = samples::run(&samples::findings()[5..6]);
+    night.records[0] = Some(synthetic::record_of(&night.plan, &unconfirmed));
+    let (summary, run) = ("n1 crashed".to_owned(), "runs/1".into());
+    events.extend([Event::Unconfirmed { summary, run }, Event::Abandoned]);
+    story.on("b").expect(&[], Exit::Unknown);
+    let text = story.report("").text(200);
+    assert!(
+        text.contains("n1 crashed") && text.contains("double-cas"),
+        "{text}"
+    );
+    story.on("b").expect(&[], Exit::Pass);
+}
+
+#[test]
+fn a_crash_is_not_called_a_harness_error_unless_there_is_one() {
+    let mut story = Story::default();
+    story.on("a").fail(0, &crash("panicked: a"), "");
+    assert!(story.report("").text(80).contains("⊘ node crashed"));
+    story.nights[0]
+        .1
+        .push(Event::Error("the disk is full".to_owned()));
+    assert!(story.report("").text(80).contains("⊘ harness error"));
+}
+
+#[test]
+fn a_test_loses_only_the_faults_of_its_bugs() {
+    let mut test = Reproducer::of_unit(&Story::default().on("a").nights[0].0.plan.units[0]);
+    test.arguments = [
+        "--nemesis=kill:one,pause,kill:all",
+        "--fault-weights=kill=3",
+        "--seed=1",
+    ]
+    .map(str::to_owned)
+    .into();
+    assert_eq!(
+        test.without(&faults("kill")).unwrap().arguments,
+        ["--nemesis=pause", "--seed=1"]
+    );
+    assert!(
+        ["", "loss", "kill pause"]
+            .iter()
+            .all(|it| test.without(&faults(it)).is_none())
+    );
 }

@@ -10,6 +10,7 @@ use super::bug::Bug;
 use super::event::{Event, Found};
 use super::ledger::Ledger;
 use super::reproducer::Reproducer;
+use super::unmasking::unmasked;
 use crate::bugs::Occurrence;
 use crate::campaign::builds::{Builds, Target};
 use crate::campaign::folder::CampaignFolder;
@@ -28,6 +29,9 @@ const BUDGET_SHARE: f64 = 0.25;
 /// or this long if the campaign has none.
 const UNBUDGETED: Duration = Duration::from_secs(3600);
 
+/// Why the findings of a run belong to no build.
+pub(crate) const BUILD_CHANGED: &str = "in a run during which the build changed";
+
 /// Replays known bugs, records the findings of units, and investigates new bugs.
 pub(crate) struct Tonight<'a> {
     pub(super) directory: &'a CampaignFolder,
@@ -37,8 +41,8 @@ pub(crate) struct Tonight<'a> {
     pub(super) known: Ledger,
     /// How long the replays may take, and how long the investigations.
     pub(crate) share: Duration,
-    /// Whether a run of this process has shown a bug that needs an investigation.
-    pub(crate) has_unknown_bug: bool,
+    /// The part of that which the bugs that this process has seen will need after its units.
+    pub(crate) reserved: Duration,
 }
 
 impl<'a> Tonight<'a> {
@@ -58,7 +62,7 @@ impl<'a> Tonight<'a> {
             builds,
             known: known.unwrap_or_default(),
             share: budget.map_or(UNBUDGETED, |it| it.mul_f64(BUDGET_SHARE)),
-            has_unknown_bug: false,
+            reserved: Duration::ZERO,
         })
     }
 
@@ -137,8 +141,23 @@ impl<'a> Tonight<'a> {
         run: &Path,
         expected: impl Fn(&Occurrence) -> bool,
     ) -> Result<()> {
-        for finding in results.assessment.findings.iter().filter(|it| !it.confirmed) {
+        let assessment = &results.assessment;
+        if results.interrupted && results.verdict == RunVerdict::HarnessError {
+            return self.add_doubtful("in an interrupted run", results, run);
+        }
+        for finding in assessment.findings.iter().filter(|it| !it.confirmed) {
             self.add_unconfirmed(finding.sentence(), run)?;
+        }
+        for warning in &assessment.warnings {
+            self.add_warning(&warning.name, warning.detail.clone(), run)?;
+        }
+        // The reproducer may no longer fit the system, and a shrunk test may be impossible. The units show real errors.
+        for error in &assessment.errors {
+            self.add_warning(
+                "error",
+                format!("a repetition of a bug's test ended with an error: {error}"),
+                run,
+            )?;
         }
         let mut occurrences = Occurrence::all(results);
         occurrences.retain(|it| !expected(it));
@@ -155,17 +174,43 @@ impl<'a> Tonight<'a> {
     }
 
     /// Records a finding that no unit's result has, and that is not known to be a bug.
-    pub(crate) fn add_unconfirmed(&self, summary: String, run: &Path) -> Result<()> {
+    fn add_unconfirmed(&self, summary: String, run: &Path) -> Result<()> {
         let run = self.relative(run).unwrap_or_default();
         Event::Unconfirmed { summary, run }.store(self.directory)
+    }
+
+    /// Records the findings of a run that does not count, as unconfirmed.
+    pub(crate) fn add_doubtful(&self, why: &str, results: &RunResults, run: &Path) -> Result<()> {
+        let mut findings = results.assessment.findings.iter();
+        findings.try_for_each(|it| self.add_unconfirmed(format!("{why}: {}", it.summary), run))
+    }
+
+    pub(super) fn add_warning(&self, name: &str, summary: String, run: &Path) -> Result<()> {
+        let (name, run) = (name.to_owned(), self.relative(run).unwrap_or_default());
+        Event::Warning { name, summary, run }.store(self.directory)
     }
 
     fn store(&mut self, found: Found) -> Result<()> {
         let build = self.builds.of(&found.reproducer.target);
         let bugs = self.known.bugs.iter();
         let known = bugs.filter(|bug| bug.system == found.system && bug.is_open() && bug.is_investigated);
-        let is_known = |it: &Occurrence| known.clone().any(|bug| bug.explains(it, &build));
-        self.has_unknown_bug |= !found.occurrences.iter().all(is_known);
+        let bug_of = |it: &Occurrence| known.clone().find(|bug| bug.identity.explains(it, &build));
+        let needed = match found
+            .occurrences
+            .iter()
+            .map(bug_of)
+            .collect::<Option<Vec<&Bug>>>()
+        {
+            None => self.share,
+            Some(bugs) => {
+                let repetition = found
+                    .unit
+                    .as_ref()
+                    .and_then(|_| unmasked(&found.reproducer, &bugs));
+                repetition.map_or(Duration::ZERO, |it| it.wall_time())
+            }
+        };
+        self.reserved = self.share.min(self.reserved + needed);
         Event::Found(found).store(self.directory)
     }
 
@@ -184,7 +229,12 @@ impl<'a> Tonight<'a> {
     ) -> Result<Finished> {
         self.directory.check_room()?;
         let child = executor.run(command)?;
-        self.builds.verify(target, self.plan)?;
+        if let Err(failure) = self.builds.verify(target, self.plan) {
+            if let Some(run) = child.stored() {
+                self.add_doubtful(BUILD_CHANGED, &run.results, &run.directory)?;
+            }
+            return Err(failure);
+        }
         Ok(child)
     }
 

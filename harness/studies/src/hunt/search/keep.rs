@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunResults;
 
 use super::Search;
-use crate::bugs::{Faults, Occurrence};
+use crate::bugs::{Faults, Identity, Occurrence};
 use crate::executor::retention::{move_run, update_paths};
 use crate::failure::Result;
 use crate::hunt::findings::Finding;
@@ -37,10 +38,16 @@ impl Search<'_> {
 
     /// Keeps a failing run, unless earlier ones have shown all its bugs.
     pub(super) fn keep_if_new(&mut self, results: RunResults, run: &Path, trial: &Trial) {
+        // All runs of a hunt test one build, even if that cannot be identified.
+        let mut build = Build::default();
+        build.label = Some("hunt".to_owned());
         let mut bugs = Occurrence::all(&results);
         for known in &mut self.findings {
             let before = bugs.len();
-            bugs.retain(|bug| !known.covers(bug));
+            bugs.retain(|found| {
+                let same = known.bugs.iter_mut().find(|it| it.explains(found, &build));
+                same.map(|it| it.add(found, None, &build)).is_none()
+            });
             known.runs += u64::from(bugs.len() < before);
             if before > 0 && bugs.is_empty() {
                 return self.discard(run);
@@ -53,7 +60,7 @@ impl Search<'_> {
             faults: Vec::from_iter(faults),
             after_seconds: self.executor.elapsed().as_secs_f64(),
             runs: 1,
-            bugs,
+            bugs: bugs.iter().map(|it| Identity::new(it, &build)).collect(),
         };
         if self.findings.len() == FINDINGS_MAX {
             output::note_once(&format!("note: only the first {FINDINGS_MAX} findings are kept"));

@@ -1,0 +1,127 @@
+//! The options with which the `campaign` commands report a nightly run.
+
+use std::io::Write as _;
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::campaign::findings::FailOn;
+use crate::campaign::known_issues::KnownIssues;
+use crate::campaign::outputs::STEP_SUMMARY_MAX;
+use crate::campaign::report::Report;
+use crate::exit::Exit;
+use crate::failure::{Failure, Result};
+use crate::output;
+use crate::store::RunFolder;
+
+/// How findings are reported.
+#[derive(Args, Debug)]
+pub(super) struct Reporting {
+    /// Results that cause a nonzero exit code. A host failure always does
+    #[arg(long, value_name = "WHAT", value_enum, default_value_t)]
+    fail_on: FailOn,
+    #[command(flatten)]
+    pub(super) known_issues: KnownIssuesFile,
+    #[command(flatten)]
+    pub(super) outputs: Outputs,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct KnownIssuesFile {
+    /// File of acknowledged bugs, which do not cause a nonzero exit code
+    #[arg(long, value_name = "FILE")]
+    known_issues: Option<PathBuf>,
+}
+
+impl KnownIssuesFile {
+    pub(super) fn read(&self) -> Result<KnownIssues> {
+        self.known_issues
+            .as_deref()
+            .map_or_else(|| Ok(KnownIssues::default()), KnownIssues::read)
+    }
+}
+
+/// The files and formats of the report.
+#[derive(Args, Debug)]
+pub(super) struct Outputs {
+    /// Print the results as one line of JSON
+    #[arg(long)]
+    pub(super) json: bool,
+    /// Write a JUnit XML report
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+    /// Write a Markdown summary
+    #[arg(long, value_name = "FILE")]
+    markdown: Option<PathBuf>,
+    /// Append a Markdown summary within GitHub's size limit, typically to $GITHUB_STEP_SUMMARY
+    #[arg(long, value_name = "FILE")]
+    step_summary: Option<PathBuf>,
+    /// Write metrics in the Prometheus text format
+    #[arg(long, value_name = "FILE")]
+    prometheus: Option<PathBuf>,
+}
+
+impl Outputs {
+    /// Removes the files of an earlier command, so that they do not look current if this one fails.
+    pub(super) fn remove(&self) -> Result<()> {
+        let paths = [&self.junit, &self.markdown, &self.prometheus]
+            .into_iter()
+            .flatten();
+        let mut files = paths.filter(|path| path.symlink_metadata().is_ok_and(|it| it.is_file()));
+        files.try_for_each(|path| {
+            std::fs::remove_file(path).map_err(|error| Failure::not_writable(path, &error))
+        })
+    }
+}
+
+impl Reporting {
+    /// Prints and writes the findings, and returns their exit code.
+    pub(super) fn report(&self, report: &Report) -> Result<Exit> {
+        let exit = report.exit(self.fail_on)?;
+        write(report, &self.outputs)?;
+        if self.outputs.json {
+            output::print(&report.json());
+        } else {
+            output::print(&report.text(output::width()));
+        }
+        let strict = crate::run::exit(report.verdict());
+        if exit != strict {
+            // Otherwise a failing verdict and an exit code of 0 would contradict each other.
+            let (code, strict) = (exit.code(), strict.code());
+            output::note(&format!(
+                "exit code {code} by --fail-on and --known-issues; without them, {strict}"
+            ));
+        }
+        Ok(exit)
+    }
+}
+
+fn write(report: &Report, outputs: &Outputs) -> Result<()> {
+    if let Some(path) = &outputs.junit {
+        RunFolder::write(path, report.junit()?.as_bytes())?;
+    }
+    if let Some(path) = &outputs.markdown {
+        RunFolder::write(path, report.markdown(usize::MAX).as_bytes())?;
+    }
+    if let Some(path) = &outputs.prometheus {
+        RunFolder::write(path, report.prometheus().as_bytes())?;
+    }
+    if let Some(path) = &outputs.step_summary {
+        // The limit is that of the whole file, to which earlier commands of the step may have written.
+        let fail = |error: &std::io::Error| Failure::not_writable(path, error);
+        let there = std::fs::metadata(path).map_or(0, |file| file.len());
+        let left = STEP_SUMMARY_MAX.saturating_sub(usize::try_from(there).unwrap_or(usize::MAX));
+        let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
+        let mut file = file.map_err(|error| fail(&error))?;
+        let text = report.markdown(left);
+        if text.len() > left {
+            output::note(&format!(
+                "note: {} is too large to append a summary",
+                path.display()
+            ));
+        } else {
+            file.write_all(text.as_bytes()).map_err(|error| fail(&error))?;
+        }
+    }
+    Ok(())
+}
