@@ -1,5 +1,6 @@
 //! The end of a log file.
 
+use std::cmp::Reverse;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
@@ -48,13 +49,23 @@ fn is_frame(line: &str) -> bool {
     text.len() < line.len() && (is_numbered || text.starts_with("at "))
 }
 
-/// Up to `count` last lines of the file after its first `skipped` bytes, without blank lines and backtrace frames. The
-/// result is empty if the file cannot be read.
+/// Whether a line is a frame of Go or Java, and not one of their runtimes.
+fn is_of_program(line: &str) -> bool {
+    let is_frame = line.starts_with("\tat ") || line.starts_with('\t') && line.contains(".go:");
+    is_frame
+        && !["src/runtime/", "\truntime/", "\tat java.", "\tat jdk."]
+            .iter()
+            .any(|it| line.contains(it))
+}
+
+/// Up to `count` last lines of the file after its first `skipped` bytes, without blank lines and backtraces, except the
+/// innermost frame of a panic. The result is empty if the file cannot be read.
 #[must_use]
 pub fn last_lines(path: &Path, skipped: u64, count: usize) -> Vec<String> {
     let bytes = last_bytes(path, skipped).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
     let mut lines: Vec<&str> = Vec::new();
+    let mut needs_frame = false;
     for line in text.lines().map(str::trim_end) {
         // A frame of Go is a function, followed by its indented location.
         if line.starts_with('\t') && (line.contains(".go:") || line.contains(".s:")) {
@@ -64,15 +75,21 @@ pub fn last_lines(path: &Path, skipped: u64, count: usize) -> Vec<String> {
             || line.starts_with("goroutine ") && line.ends_with("]:"))
         {
             lines.push(line);
+            needs_frame |= fatal_line(&[line]).is_some();
+        }
+        if needs_frame && is_of_program(line) {
+            lines.push(line);
+            needs_frame = false;
         }
     }
-    let first = lines.len().saturating_sub(count);
-    // A long dump must not displace the reason for it.
-    let mut kept = lines[first..].to_vec();
-    if let (Some(at), Some(oldest)) = (fatal_line(&lines).filter(|at| *at < first), kept.first_mut()) {
-        *oldest = lines[at];
-    }
-    kept.into_iter().map(without_colors).collect()
+    // A long dump must displace neither the reason for it nor its frame.
+    let reason = fatal_line(&lines);
+    let frame = reason.and_then(|from| (from..lines.len()).find(|at| is_of_program(lines[*at])));
+    let mut places = Vec::from_iter(0..lines.len());
+    places.sort_by_key(|at| (Some(*at) != reason, Some(*at) != frame, Reverse(*at)));
+    places.truncate(count);
+    places.sort_unstable();
+    places.into_iter().map(|at| without_colors(lines[at])).collect()
 }
 
 /// What the runtimes of Rust, Go, Java, Erlang and C, and common servers, write when a process aborts.
@@ -158,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_go_panic_is_the_last_line_despite_its_goroutines() {
+    fn a_go_panic_keeps_only_its_innermost_frame() {
         let log = tempfile::NamedTempFile::new().unwrap();
         let frames = "main.restart(0x2)\n\t/src/main.go:28 +0x20\ncreated by main.main\n\t/src/main.go:9\n";
         fs::write(
@@ -166,7 +183,11 @@ mod tests {
             format!("panic: out of range\n\ngoroutine 1 [running]:\n{frames}"),
         )
         .unwrap();
-        assert_eq!(last_lines(log.path(), 0, 5), ["panic: out of range"]);
+        assert_eq!(
+            last_lines(log.path(), 0, 5),
+            ["panic: out of range", "\t/src/main.go:28 +0x20"]
+        );
+        assert_eq!(last_lines(log.path(), 0, 1), ["panic: out of range"]);
     }
 
     #[test]

@@ -56,12 +56,11 @@ fn location(lines: &[String]) -> Option<String> {
     if let Some((path, rest)) = frames.next() {
         return Some(format!("{}:{}", name(path), rest.split(',').next()?));
     }
-    let words = lines[start..]
-        .iter()
-        .flat_map(|line| line.split([' ', '\t', '(', ')', '"', ']', ',']));
-    // Go's traces begin with the frames of its runtime.
-    words
-        .filter(|word| !word.contains("src/runtime/") && !word.starts_with("runtime/"))
+    // Other threads may log their own source lines after the message.
+    let frames = lines[start + 1..].iter().filter(|line| line.starts_with('\t'));
+    std::iter::once(&lines[start])
+        .chain(frames)
+        .flat_map(|line| line.split([' ', '\t', '(', ')', '"', ']', ',']))
         .find_map(|word| {
             let (path, rest) = word.split_once(':')?;
             let (extension, line) = (
@@ -127,8 +126,11 @@ mod tests {
             ),
             ("panic: cannot reach db.example.com:5432", None),
             ("wal.go:7 compacted", None),
+            ("panic: nil\nI0131 peer.go:12] connected", None),
         ] {
-            let lines = Vec::from_iter(output.lines().map(str::to_owned));
+            let log = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&log, output).unwrap();
+            let lines = splitbrain_nemesis::process::last_lines(log.path(), 0, 20);
             assert_eq!(location(&lines).as_deref(), expected, "{output}");
         }
     }
