@@ -43,7 +43,21 @@ impl Identity {
         self.has_cause(found, build) && self.has_symptom(found, build)
     }
 
-    /// The same for an occurrence that shrinking has shown to need these faults.
+    /// The same for an occurrence on its first build, without relying on a shared suspect or another anomaly.
+    pub(crate) fn is_certainly(&self, found: &Occurrence) -> bool {
+        self.symptom.matches(&found.symptom)
+            && self.has_location(found, &self.first_bad_build)
+            && (self.faults.is_empty() || self.has_cause(found, &Build::default()))
+    }
+
+    /// Whether both are crashes at the same source line.
+    pub(crate) fn is_at(&self, found: &Occurrence) -> bool {
+        self.location
+            .as_ref()
+            .is_some_and(|(known, _)| Some(known) == found.location.as_ref())
+    }
+
+    /// The same as [`Self::explains`] for an occurrence that shrinking has shown to need these faults.
     pub(crate) fn explains_shrunk(&self, found: &Occurrence, needs: &Faults, build: &Build) -> bool {
         (self.faults == *needs || !self.is_shrunk && self.has_cause(found, build))
             && self.has_symptom(found, build)
@@ -189,6 +203,14 @@ mod tests {
             [0, 1, 3].map(explained),
             [vec![0, 1, 2, 3], vec![1, 3], vec![1, 2, 3]]
         );
+    }
+
+    #[test]
+    fn a_shared_suspect_is_no_certainty() {
+        let [kill, both] = [Some(25), None].map(|at| run(&[(&crash("a.rs:1"), at)]).remove(0));
+        let known = Identity::new(&both, &build("a"));
+        assert!(known.explains(&kill, &build("a")) && !known.is_certainly(&kill));
+        assert!(known.is_certainly(&both));
     }
 
     #[test]

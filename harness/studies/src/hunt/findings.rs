@@ -1,5 +1,7 @@
 //! The distinct findings of a hunt with `--keep-going`.
 
+use std::path::PathBuf;
+
 use serde::Serialize;
 
 use super::record::{Found, Record};
@@ -21,6 +23,11 @@ pub(super) struct Finding {
     /// The bugs that no earlier run had shown.
     #[serde(skip)]
     pub(super) bugs: Vec<Identity>,
+    /// Runs that show these bugs after other faults, and may therefore have another cause.
+    pub(super) other_runs: Vec<PathBuf>,
+    /// What those runs showed.
+    #[serde(skip)]
+    pub(super) variants: Vec<Identity>,
 }
 
 /// The summary of a hunt that has these findings.
@@ -49,6 +56,9 @@ pub(super) fn text(record: &Record, findings: &[Finding], width: usize) -> Strin
             wrap(&title, width),
             paragraph(reason, 2, width)
         );
+        for run in &finding.other_runs {
+            text += &format!("  after other faults: {}\n", run.display());
+        }
     }
     let errors = record
         .errors()

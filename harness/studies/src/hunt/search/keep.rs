@@ -24,6 +24,8 @@ use crate::utc::Utc;
 
 /// The most runs that `--keep-going` keeps.
 const FINDINGS_MAX: usize = 50;
+/// The most runs that it also keeps for one finding.
+const OTHER_RUNS_MAX: usize = 5;
 
 impl Search<'_> {
     /// Makes a run the result of the hunt. A write error cannot hide it.
@@ -42,15 +44,27 @@ impl Search<'_> {
         let mut build = Build::default();
         build.label = Some("hunt".to_owned());
         let mut bugs = Occurrence::all(&results);
-        for known in &mut self.findings {
+        let mut variant = None;
+        for (at, known) in self.findings.iter_mut().enumerate() {
             let before = bugs.len();
             bugs.retain(|found| {
-                let same = known.bugs.iter_mut().find(|it| it.explains(found, &build));
-                same.map(|it| it.add(found, None, &build)).is_none()
+                let Some(same) = known.bugs.iter_mut().find(|it| it.explains(found, &build)) else {
+                    return true;
+                };
+                let is_kept =
+                    same.is_certainly(found) || known.variants.iter().any(|it| it.is_certainly(found));
+                if !is_kept && known.other_runs.len() < OTHER_RUNS_MAX {
+                    variant = Some((at, Identity::new(found, &build)));
+                }
+                same.add(found, None, &build);
+                false
             });
             known.runs += u64::from(bugs.len() < before);
             if before > 0 && bugs.is_empty() {
-                return self.discard(run);
+                return match variant {
+                    Some(variant) => self.keep_variant(variant, results, run, trial),
+                    None => self.discard(run),
+                };
             }
         }
         let faults: Faults = bugs.iter().flat_map(|bug| bug.suspects.clone()).collect();
@@ -61,6 +75,8 @@ impl Search<'_> {
             after_seconds: self.executor.elapsed().as_secs_f64(),
             runs: 1,
             bugs: bugs.iter().map(|it| Identity::new(it, &build)).collect(),
+            other_runs: Vec::new(),
+            variants: Vec::new(),
         };
         if self.findings.len() == FINDINGS_MAX {
             output::note_once(&format!("note: only the first {FINDINGS_MAX} findings are kept"));
@@ -79,6 +95,26 @@ impl Search<'_> {
             .for_each(|to| self.observed.relocate(run, to));
         self.record.found.get_or_insert_with(|| finding.found.clone());
         self.findings.push(finding);
+    }
+
+    /// Keeps another run of the finding at this place. Only shrinking can show whether it has the same cause.
+    fn keep_variant(
+        &mut self,
+        (at, variant): (usize, Identity),
+        results: RunResults,
+        run: &Path,
+        trial: &Trial,
+    ) {
+        let mut found = describe(&results, run, trial.strategy.clone());
+        if let Err(failure) = self
+            .directory_of(trial)
+            .and_then(|to| adopt(&mut found, results, run, &to))
+        {
+            self.status.print(&format!("error: {failure}"));
+        }
+        found.run.iter().for_each(|to| self.observed.relocate(run, to));
+        self.findings[at].other_runs.extend(found.run);
+        self.findings[at].variants.push(variant);
     }
 
     /// The first finding goes to the hunt's directory, and each other to a new one beside it.
