@@ -18,8 +18,25 @@ database=$NIGHTS/nights.sqlite
 [ -e "$known_issues" ] || known_issues=
 
 merge() {
-    splitbrain campaign merge "$night" -o "$database" --keep-days "$keep_days" \
+    splitbrain campaign merge "$1" -o "$database" --keep-days "$keep_days" \
         ${known_issues:+--known-issues "$known_issues"}
+}
+
+# Merges and checks one nightly run, and sets `code` to the first exit code that is not 0.
+report() {
+    label=$1
+    shift
+    merge "$NIGHTS/$label" || code=${code:-$?}
+    splitbrain campaign status "$database" --night "$label" --fail-on new \
+        ${known_issues:+--known-issues "$known_issues"} "$@" || code=${code:-$?}
+    rm -f "$NIGHTS/$label/unreported"
+}
+
+# The labels of earlier nightly runs whose `report` step never ran. Nobody has seen their bugs.
+unreported() {
+    for marker in "$NIGHTS"/*/unreported; do
+        [ ! -e "$marker" ] || [ "$marker" = "$night/unreported" ] || basename "$(dirname "$marker")"
+    done
 }
 
 # If a step fails, no earlier result may look current.
@@ -30,9 +47,13 @@ remove_reports() {
 case $step in
 plan)
     remove_reports
+    for earlier in $(unreported); do
+        merge "$NIGHTS/$earlier" || echo "warning: the bugs of $earlier are not replayed" >&2
+    done
     splitbrain campaign plan "$campaign" -o "$night" --night "$NIGHT" --fresh-seeds --database "$database" "$@"
     # Until `report`, the database and the dashboard show the planned units as not run.
-    merge
+    merge "$night"
+    touch "$night/unreported"
     ;;
 run)
     # The scheduler's environment selects the shard. A restarted shard resumes, and keeps all finished results.
@@ -41,9 +62,12 @@ run)
     ;;
 report)
     remove_reports
-    merge
-    splitbrain campaign status "$database" --night "$NIGHT" --fail-on new --junit "$NIGHTS/junit.xml" \
-        ${known_issues:+--known-issues "$known_issues"} "$@"
+    code=
+    for earlier in $(unreported); do
+        report "$earlier"
+    done
+    report "$NIGHT" --junit "$NIGHTS/junit.xml" "$@"
+    exit "${code:-0}"
     ;;
 *)
     echo "error: unknown step '$step'; use plan, run or report" >&2
