@@ -25,7 +25,7 @@ def respond(request: dict[str, Any]) -> dict[str, Any]:
     if request["type"] == "read":
         return {"value": values.get(key)}
     writes += 1
-    if "alarm" in BUGS and writes == 10:
+    if ("alarm" in BUGS and writes == 10) or ("late-alarm" in BUGS and writes == 250):
         print("ERROR index out of step", file=sys.stderr, flush=True)
     if "loss" not in BUGS or writes % 2 == 1:
         values[key] = request["value"]

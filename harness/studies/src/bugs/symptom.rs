@@ -68,7 +68,7 @@ impl Symptom {
         all
     }
 
-    fn of(finding: &Finding, results: &RunResults) -> Self {
+    pub(crate) fn of(finding: &Finding, results: &RunResults) -> Self {
         let claim = results.claims.iter().find(|claim| finding.is_about(claim));
         if claim.is_some_and(|claim| is_of_updates(claim, results)) {
             return Self::Updates;

@@ -96,7 +96,10 @@ impl Builds {
         let mut versioned = Vec::new();
         for unit in &plan.units {
             if let Entry::Vacant(entry) = builds.targets.entry(Target::of(unit).key()) {
-                let (_, build) = entry.insert((unit.system.clone(), current(unit, label)));
+                // On a busy host, the version command can time out.
+                let first = Some(current(unit, label)).filter(|it| it.version.is_some());
+                let build = first.unwrap_or_else(|| current(unit, label));
+                let (_, build) = entry.insert((unit.system.clone(), build));
                 versioned.extend(build.version.is_some().then_some(unit));
             }
         }
@@ -153,7 +156,7 @@ impl Builds {
         let unit = plan.units.iter().find(|unit| Target::of(unit).key() == key)?;
         let mut now = current(unit, label);
         // On a busy host, the version command can time out.
-        if self.timed.contains(key) || now.version.is_none() {
+        if self.timed.contains(key) || now.version.is_none() || before.version.is_none() {
             now.version.clone_from(&before.version);
         }
         (now != *before).then(|| format!("the build of {system} has changed from `{before}` to `{now}`"))

@@ -79,7 +79,7 @@ pub fn execute(folder: &CampaignFolder, plan: &Plan, options: &Execution) -> Res
     drop(campaign);
     match result? {
         Some(interrupted) => Ok(Some(interrupted)),
-        None => tracker.investigate(left, options.keep),
+        None => tracker.investigate(options.partition, left, options.keep),
     }
 }
 

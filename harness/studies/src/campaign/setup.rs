@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +13,8 @@ use super::plan::Plan;
 use super::tracker::Ledger;
 use crate::failure::{Failure, Result};
 use crate::store::DASHBOARD_LINK;
+
+const SETUP: &str = "setup.json";
 
 /// The file `setup.json`. The directories of earlier releases have none.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -25,7 +27,7 @@ pub(super) struct Setup {
 
 impl Setup {
     pub(super) fn read(directory: &CampaignFolder) -> Result<Self> {
-        let path = path(directory);
+        let path = directory.path().join(SETUP);
         let fail = |error: &dyn std::fmt::Display| {
             Failure::Input(format!(
                 "{}: {error}; plan the campaign again in another directory",
@@ -45,10 +47,6 @@ pub(super) fn fingerprint(file: &CampaignFile) -> Result<String> {
     Ok(Plan::make(file, "2000-01-01", Some(1))?.header.hash)
 }
 
-fn path(directory: &CampaignFolder) -> PathBuf {
-    directory.path().join("setup.json")
-}
-
 /// Creates the directory of a nightly run. With a `database`, the nightly run replays the bugs that this knows.
 /// Planning the same nightly run again changes nothing.
 ///
@@ -61,15 +59,16 @@ pub fn create_night(
     database: Option<&Path>,
 ) -> Result<CampaignFolder> {
     let header = &plan.header;
-    let directory = CampaignFolder::plan(path, plan)?;
-    if self::path(&directory).exists() {
-        return Ok(directory);
+    if path.join(SETUP).exists() {
+        return CampaignFolder::plan(path, plan);
     }
+    // If this fails, no plan may remain that would run without the known bugs.
     let ledger = database.map(|it| Nights::create(it)?.ledger_before(&header.campaign, &header.night));
     let setup = Setup {
         fingerprint: Some(fingerprint(file)?),
         ledger: ledger.transpose()?,
     };
+    let directory = CampaignFolder::plan(path, plan)?;
     let way = database.and_then(|it| {
         Some(relative(
             &path.canonicalize().ok()?,
@@ -82,5 +81,5 @@ pub fn create_night(
         dashboard.as_os_str().as_encoded_bytes(),
     )?;
     let text = serde_json::to_string(&setup).expect("it is plain data");
-    write_durably(&self::path(&directory), text.as_bytes()).map(|()| directory)
+    write_durably(&path.join(SETUP), text.as_bytes()).map(|()| directory)
 }

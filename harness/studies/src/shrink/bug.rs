@@ -72,7 +72,9 @@ impl Bug {
             let violations = results
                 .assessment
                 .confirmed()
-                .filter(|it| it.kind == FindingKind::Violation);
+                .filter(|it| it.kind == FindingKind::Violation)
+                // Reads that are merely stale may be another bug, to which shrinking must not drift.
+                .filter(|it| !matches!(Symptom::of(it, results), Symptom::StaleReads { .. }));
             let shown = Self::Shown(violations.map(Target::of_finding).collect());
             let is_wrong = broken(results)
                 .iter()

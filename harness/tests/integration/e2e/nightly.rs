@@ -161,9 +161,12 @@ fn a_bug_that_needs_no_fault_is_not_blamed_on_the_faults_of_its_test() {
         .replace("repeats", "nemeses = [['pause:all']]\nrepeats");
     workspace.write(
         "campaign.toml",
-        &campaign.replace("rate", "concurrency = 4, fault-time = '300ms', rate"),
+        &campaign.replace("'2s'", "'5s'").replace(
+            "rate",
+            "concurrency = 4, fault-time = '300ms', fault-gap = '1s', rate",
+        ),
     );
-    let found = night(&workspace, "alarm", "", 1);
+    let found = night(&workspace, "late-alarm", "", 1);
     assert_eq!(states(&found), ["new"]);
     assert_eq!(found[0]["faults"], serde_json::json!([]));
     assert_eq!(found[0]["shrunk"], true);
@@ -176,7 +179,7 @@ fn a_bug_does_not_hide_the_bug_of_another_fault_in_its_test() {
     // The server keeps its data in memory, so every kill loses it. The budget is too small for shrinking.
     let campaign = "name = 'store'\nbudget = '80s'\n[[matrix]]\nsystems = ['store.toml']\nseeds = [1]\n\
                     nemeses = [['kill:all', 'pause:all']]\ntime-limit = '5s'\n\
-                    run = { rate = 400, keys = 30, mix = 'read=1,write=1,cas=0', fault-time = '300ms', fault-gap = '2s' }";
+                    run = { rate = 400, keys = 30, mix = 'read=1,write=1,cas=0', fault-time = '300ms', fault-gap = '2s', fault-overlap = 1 }";
     workspace.write("campaign.toml", campaign);
     let mut faults = Vec::from_iter(
         night(&workspace, "resume", "", 1)

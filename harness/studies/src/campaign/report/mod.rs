@@ -20,7 +20,7 @@ use super::night::Night;
 use super::nights::Nights;
 use super::partition::Partition;
 use super::setup::Setup;
-use super::tracker::{Bug, Event, Ledger};
+use super::tracker::{Bug, Event, Ledger, State};
 use crate::failure::Result;
 
 /// Everything that is reported about a nightly run, in any format.
@@ -175,6 +175,18 @@ impl Report {
     ) {
         let night = &self.findings.night.plan.header.night;
         self.builds = Event::builds(events).next().cloned().unwrap_or_default();
+        let untested = ledger.bugs.iter().filter(|bug| {
+            bug.state == State::Fixed
+                && !bug.tonight.is_conclusive()
+                && is_tracked(bug, &self.findings.night, events)
+        });
+        let untested = Vec::from_iter(untested.map(|bug| bug.id.as_str()));
+        if !untested.is_empty() {
+            self.notes.push(format!(
+                "these fixed bugs had no conclusive regression test in this campaign run: {}",
+                untested.join(", ")
+            ));
+        }
         let entry = |bug: &Bug| {
             let mut entry = Entry::new(bug, night, baseline, directories);
             entry.is_undecided = is_undecided(bug, &self.findings.night, events);
@@ -300,8 +312,12 @@ impl Report {
 
 /// Whether a bug is open, and a nightly run should have shown that it is present or fixed, but did neither.
 fn is_undecided(bug: &Bug, night: &Night, events: &[Event]) -> bool {
-    bug.is_open()
-        && !bug.tonight.is_build_bad
-        && events.contains(&Event::Tracking)
-        && night.plan.units.iter().any(|unit| unit.product() == bug.system)
+    bug.is_open() && !bug.tonight.is_build_bad && is_tracked(bug, night, events)
+}
+
+/// Whether a nightly run should have replayed a bug.
+fn is_tracked(bug: &Bug, night: &Night, events: &[Event]) -> bool {
+    let mut units = night.plan.units.iter();
+    events.contains(&Event::Tracking)
+        && units.any(|unit| unit.mutant.is_none() && unit.product() == bug.system)
 }

@@ -63,6 +63,8 @@ pub(crate) struct Investigated {
     /// The [`Found::run`] that was investigated.
     pub(crate) run: PathBuf,
     pub(crate) symptom: Symptom,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) location: Option<String>,
     /// The faults that the bug needs, and the shrunk run, if shrinking succeeded.
     pub(crate) shrunk: Option<(Faults, PathBuf)>,
     /// The smallest first.

@@ -12,6 +12,7 @@ use super::event::{Event, Investigated};
 use super::reproducer::Reproducer;
 use super::tonight::{BUILD_CHANGED, Interruption, Tonight};
 use crate::bugs::{FailureRate, Faults, Occurrence, Replay, Symptom};
+use crate::campaign::partition::Partition;
 use crate::executor::retention::{results_in, runs_below};
 use crate::executor::{Batches, parse_json, this_program};
 use crate::failure::Result;
@@ -53,7 +54,12 @@ struct Reduced {
 impl Tonight<'_> {
     /// Investigates the bugs that are new or have returned, and looks for those that they hide, for at most the time that
     /// is `left`.
-    pub(crate) fn investigate(&mut self, left: Duration, keep: Keep) -> Result<Interruption> {
+    pub(crate) fn investigate(
+        &mut self,
+        partition: Partition,
+        left: Duration,
+        keep: Keep,
+    ) -> Result<Interruption> {
         let mut executor = Batches::new(Some(left.min(self.share)))?;
         // The IDs of bugs and of units.
         let mut tried = BTreeSet::new();
@@ -69,7 +75,7 @@ impl Tonight<'_> {
             pending.sort_by_key(|(bug, _)| bug.is_investigated);
             // New bugs come first. The others may have failed to shrink on many nights.
             let has_new = pending.first().is_some_and(|(bug, _)| !bug.is_investigated);
-            let mut masked = self.masked(&ledger)?;
+            let mut masked = self.masked(&ledger, partition)?;
             masked.retain(|it| !tried.contains(&it.unit.id));
             if let Some(masked) = masked.first().filter(|_| !has_new) {
                 tried.insert(masked.unit.id.clone());
@@ -129,6 +135,7 @@ impl Tonight<'_> {
         Event::Investigated(Investigated {
             run: case.run.to_owned(),
             symptom: case.occurrence.symptom.clone(),
+            location: case.occurrence.location.clone(),
             shrunk: shrunk.flatten(),
             reproducers: smallest.into_iter().chain([case.original]).collect(),
         })
@@ -161,7 +168,15 @@ impl Tonight<'_> {
             &run.directory,
             is_expected,
         )?;
-        Ok(Some((bug.replayed(&run.results, &build), run.directory)))
+        let is_certain = Occurrence::all(&run.results)
+            .iter()
+            .any(|it| self.is_same(case, it));
+        let outcome = match bug.replayed(&run.results, &build) {
+            // Another test may only stand for this one if it fails in the same way.
+            Replay::Failed if !is_certain && test.id() != case.original.id() => Replay::Inconclusive,
+            outcome => outcome,
+        };
+        Ok(Some((outcome, run.directory)))
     }
 
     /// Repeats a test, until its failure rate is known or the executor's clock reaches `deadline`.
@@ -218,7 +233,7 @@ impl Tonight<'_> {
         case: &mut Case<'_>,
         budget: Duration,
     ) -> Result<Option<Reduced>> {
-        let (symptom, target) = (&case.occurrence.symptom, case.original.target.clone());
+        let target = case.original.target.clone();
         let (mut command, store) = (this_program()?, self.store_of(&case.bug.id));
         command
             .args(["shrink", "--json"])
@@ -243,7 +258,7 @@ impl Tonight<'_> {
         let occurrences = results_in(&shrunk.run)
             .into_iter()
             .flat_map(|it| Occurrence::all(&it));
-        let same = occurrences.into_iter().find(|it| it.symptom.matches(symptom));
+        let same = occurrences.into_iter().find(|it| self.is_same(case, it));
         let (Some(same), Some(run)) = (same, self.relative(&shrunk.run)) else {
             return Ok(None);
         };
@@ -261,6 +276,19 @@ impl Tonight<'_> {
             run,
             test,
         }))
+    }
+
+    /// Whether a smaller test shows the bug. A less precise symptom does not count if another open bug explains it.
+    fn is_same(&self, case: &Case<'_>, found: &Occurrence) -> bool {
+        let (original, build) = (case.occurrence, self.builds.of(&case.original.target));
+        let mut others = self
+            .known
+            .bugs
+            .iter()
+            .filter(|it| it.is_open() && it.id != case.bug.id && it.system == case.bug.system);
+        found.location == original.location
+            && found.symptom.matches(&original.symptom)
+            && (found.symptom == original.symptom || !others.any(|it| it.identity.explains(found, &build)))
     }
 
     /// Records what a trial of `shrink` showed besides the bug.

@@ -156,7 +156,9 @@ impl Ledger {
         for found in runs.into_iter().chain(&others) {
             for occurrence in &found.occurrences {
                 let is_of = |it: &&&Investigated| {
-                    Some(&it.run) == found.run.as_ref() && it.symptom == occurrence.symptom
+                    Some(&it.run) == found.run.as_ref()
+                        && it.symptom == occurrence.symptom
+                        && it.location == occurrence.location
                 };
                 let investigation = investigations.iter().find(is_of).copied();
                 all.push(Observation {
@@ -170,6 +172,7 @@ impl Ledger {
         // made for, so a unit is the better reproducer.
         all.sort_by_key(|it| {
             (
+                !self.bugs.iter().any(|bug| bug.identity.is_at(it.occurrence)),
                 it.needs().is_none(),
                 it.investigation.is_none(),
                 it.found.unit.is_none(),
@@ -205,6 +208,7 @@ impl Ledger {
         let rank = |bug: &Bug| {
             (
                 seen.needs() != Some(&bug.identity.faults),
+                !bug.identity.is_at(seen.occurrence),
                 !has_test(bug),
                 !bug.is_open(),
                 bug.identity.symptom != seen.occurrence.symptom,

@@ -1,14 +1,16 @@
 //! Replays the known bugs before the units of a nightly run, to learn which are still there.
 
-use std::collections::VecDeque;
+use std::time::Duration;
 
+use splitbrain_reports::build::Build;
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::bug::Bug;
 use super::event::{Event, Replayed};
+use super::ledger::Ledger;
 use super::reproducer::Reproducer;
 use super::tonight::{Interruption, Tonight};
-use crate::bugs::Replay;
+use crate::bugs::{Occurrence, Replay};
 use crate::campaign::builds::Target;
 use crate::campaign::partition::Partition;
 use crate::config::draw_seed;
@@ -36,21 +38,48 @@ impl Tonight<'_> {
         // What the budget did not reach on one nightly run comes first on the next.
         bugs.sort_by_key(|bug| &bug.last_replayed);
         let (open, fixed): (Vec<&Bug>, Vec<&Bug>) = bugs.into_iter().partition(|bug| bug.is_open());
-        let queues: [VecDeque<String>; 2] =
+        let [mut open, mut fixed]: [Vec<String>; 2] =
             [open, fixed].map(|bugs| bugs.iter().map(|bug| bug.id.clone()).collect());
         let mut executor = Batches::new(Some(self.share.saturating_sub(self.time_of_replays(partition)?)))?;
-        for mut queue in queues {
-            while let Some(id) = queue.pop_front().filter(|_| executor.interrupted().is_none()) {
-                let Some(_claimed) = self.directory.claim(self.lock_place(&id))? else {
-                    continue;
-                };
-                if self.replay_once(&mut executor, &id)? {
-                    compaction::collect(&self.store_of(&id), keep)?;
-                    queue.push_back(id);
-                }
+        // The many replays that prove one fix must not displace all regression tests, nor the reverse.
+        open = self.replay_each(&mut executor, open, Duration::ZERO, keep)?;
+        let reserved = if open.is_empty() {
+            Duration::ZERO
+        } else {
+            executor.left() / 2
+        };
+        fixed = self.replay_each(&mut executor, fixed, reserved, keep)?;
+        for mut ids in [open, fixed] {
+            while !ids.is_empty() {
+                ids = self.replay_each(&mut executor, ids, Duration::ZERO, keep)?;
             }
         }
         Ok(executor.interrupted())
+    }
+
+    /// Replays each bug once while more than the `reserved` time is left. Returns those that may need more replays.
+    fn replay_each(
+        &mut self,
+        executor: &mut Batches,
+        ids: Vec<String>,
+        reserved: Duration,
+        keep: Keep,
+    ) -> Result<Vec<String>> {
+        let mut pending = Vec::new();
+        for id in ids {
+            if executor.interrupted().is_some() {
+                return Ok(Vec::new());
+            }
+            if executor.left() < reserved {
+                pending.push(id);
+            } else if let Some(_claimed) = self.directory.claim(self.lock_place(&id))?
+                && self.replay_once(executor, &id)?
+            {
+                compaction::collect(&self.store_of(&id), keep)?;
+                pending.push(id);
+            }
+        }
+        Ok(pending)
     }
 
     /// Replays a bug if that is still needed and possible, and returns whether it was.
@@ -75,7 +104,7 @@ impl Tonight<'_> {
         let (outcome, problem) = match child.stored() {
             Some(run) => {
                 self.add_extra_run((&bug.system, &target), &run.results, &run.directory, |_| false)?;
-                let outcome = bug.identity.replayed(&run.results, &self.builds.of(&target));
+                let outcome = outcome(bug, &ledger, &run.results, &self.builds.of(&target));
                 (outcome, why_inconclusive(run.results))
             }
             None => (
@@ -105,6 +134,22 @@ impl Tonight<'_> {
             wall_ms: child.duration.as_millis() as u64,
         };
         Event::Replayed(replayed).store(self.directory).map(|()| true)
+    }
+}
+
+/// What a replay says about its bug. A crash at the exact line of another bug says nothing.
+fn outcome(bug: &Bug, ledger: &Ledger, results: &RunResults, build: &Build) -> Replay {
+    let is_of_other = |found: Occurrence| {
+        let mut bugs = ledger.bugs.iter().filter(|it| it.system == bug.system);
+        !bug.identity.is_at(&found)
+            && bugs.any(|it| it.identity.is_at(&found) && it.identity.explains(&found, build))
+    };
+    let mut explained = Occurrence::all(results)
+        .into_iter()
+        .filter(|it| bug.identity.explains(it, build));
+    match bug.identity.replayed(results, build) {
+        Replay::Failed if explained.all(is_of_other) => Replay::Inconclusive,
+        outcome => outcome,
     }
 }
 

@@ -81,6 +81,7 @@ impl Story {
         };
         found.reproducer.rate = FailureRate { failed, runs };
         events.push(Event::Investigated(Investigated {
+            location: None,
             run: found.run.unwrap(),
             symptom: found.occurrences.remove(0).symptom,
             shrunk: Some((faults(needs), "shrunk".into())),

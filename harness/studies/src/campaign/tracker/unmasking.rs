@@ -10,6 +10,7 @@ use super::event::Event;
 use super::ledger::Ledger;
 use super::reproducer::Reproducer;
 use super::tonight::Tonight;
+use crate::campaign::partition::Partition;
 use crate::campaign::plan::Unit;
 use crate::executor::Batches;
 use crate::failure::Result;
@@ -32,15 +33,16 @@ pub(super) struct Masked<'a> {
 }
 
 impl<'a> Tonight<'a> {
-    /// The units of this directory that still need a repetition.
-    pub(super) fn masked(&self, ledger: &Ledger) -> Result<Vec<Masked<'a>>> {
+    /// The units of a shard that still need a repetition.
+    pub(super) fn masked(&self, ledger: &Ledger, partition: Partition) -> Result<Vec<Masked<'a>>> {
         let events = Event::all(self.directory)?.into_iter();
         let done = BTreeSet::from_iter(events.filter_map(|event| match event {
             Event::Unmasked(unit) => Some(unit),
             _ => None,
         }));
         let units = self.plan.units.iter().enumerate();
-        let units = units.filter(|(_, unit)| !unit.is_search && !done.contains(&unit.id));
+        let units = units
+            .filter(|(place, unit)| partition.has(*place) && !unit.is_search && !done.contains(&unit.id));
         let masked = units.filter_map(|(place, unit)| {
             let bugs = Vec::from_iter(
                 ledger
