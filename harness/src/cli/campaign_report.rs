@@ -89,7 +89,7 @@ impl Reporting {
             // Otherwise a failing verdict and an exit code of 0 would contradict each other.
             let (code, strict) = (exit.code(), strict.code());
             output::note(&format!(
-                "exit code {code} by --fail-on and --known-issues; without them, {strict}"
+                "exit code {code} by the gate; that of the verdict alone is {strict}"
             ));
         }
         Ok(exit)

@@ -40,10 +40,11 @@ fn identity(node: &EndedNode) -> String {
     format!("{how}: {}", output::normalized(&message))
 }
 
-/// The innermost frame of a stack trace, as `FILE:LINE`. It distinguishes crashes with a generic message.
+/// The innermost frame of a stack trace, as `DIRECTORY/FILE:LINE`. It distinguishes crashes with a generic message.
 fn location(lines: &[String]) -> Option<String> {
     let message = fatal_message(lines).or_else(|| final_error(lines))?;
-    let name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_owned();
+    // The directories above these two differ between checkouts.
+    let name = |path: &str| path[path.rmatch_indices('/').nth(1).map_or(0, |(at, _)| at + 1)..].to_owned();
     let start = lines
         .iter()
         .rposition(|line| !line.is_empty() && message.starts_with(line))?;
@@ -110,11 +111,11 @@ mod tests {
         for (output, expected) in [
             (
                 "a.rs:1 started\nthread 'main' panicked at src/log.rs:10:5:\nempty",
-                Some("log.rs:10"),
+                Some("src/log.rs:10"),
             ),
             (
                 "panic: nil\n\npanic()\n\t/go/src/runtime/panic.go:9 +0x1\nmain.f()\n\t/x/wal.go:77 +0x2",
-                Some("wal.go:77"),
+                Some("x/wal.go:77"),
             ),
             (
                 "Exception in thread \"a\" E\n\tat p.Log.add(Log.java:3)",
@@ -122,7 +123,7 @@ mod tests {
             ),
             (
                 "  File \"/a/x.py\", line 1, in f\n  File \"/a/y.py\", line 2, in g\n    d[0]\nKeyError: 0",
-                Some("y.py:2"),
+                Some("a/y.py:2"),
             ),
             ("panic: cannot reach db.example.com:5432", None),
             ("wal.go:7 compacted", None),

@@ -81,7 +81,8 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
     let bug = Identity::new(
         &choose_bug(&read_results(&run)?, options.bug.as_deref())?,
         &Build::default(),
-    );
+    )
+    .in_other_checkout();
     let stored = Test::read(&run.test_json())?;
     check_system(&stored)?;
     let repository = Repository::find()?;

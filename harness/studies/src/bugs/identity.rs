@@ -38,6 +38,14 @@ impl Identity {
         }
     }
 
+    /// The same bug in a checkout with another name.
+    pub(crate) fn in_other_checkout(mut self) -> Self {
+        self.location = self
+            .location
+            .map(|(it, build)| (without_directory(&it).to_owned(), build));
+        self
+    }
+
     /// Whether an occurrence on this build is this bug.
     pub(crate) fn explains(&self, found: &Occurrence, build: &Build) -> bool {
         self.has_cause(found, build) && self.has_symptom(found, build)
@@ -93,7 +101,12 @@ impl Identity {
     fn has_location(&self, found: &Occurrence, build: &Build) -> bool {
         match (&self.location, &found.location) {
             (Some((known, of)), Some(found)) if is_same(of, build) => known == found,
-            (Some((known, _)), Some(found)) => known.split(':').next() == found.split(':').next(),
+            // The directory of a file at the top of a checkout is that of the checkout, which may have been renamed.
+            (Some((known, _)), Some(found)) => {
+                file(known) == file(found)
+                    || without_directory(known) == without_directory(found)
+                    || file(known) == file(without_directory(found))
+            }
             _ => true,
         }
     }
@@ -130,6 +143,14 @@ impl Identity {
     pub(crate) fn title(&self) -> String {
         self.symptom.at(self.location.as_ref().map(|(it, _)| it.as_str()))
     }
+}
+
+fn file(location: &str) -> &str {
+    location.split(':').next().unwrap_or(location)
+}
+
+fn without_directory(location: &str) -> &str {
+    location.rsplit('/').next().unwrap_or(location)
 }
 
 /// Builds that are not identified may differ.
@@ -203,6 +224,15 @@ mod tests {
             [0, 1, 3].map(explained),
             [vec![0, 1, 2, 3], vec![1, 3], vec![1, 2, 3]]
         );
+    }
+
+    #[test]
+    fn files_with_one_name_differ_by_their_directory_unless_the_checkout_has_moved() {
+        let [first, other, moved] = ["wal/a.py:1", "raft/a.py:9", "night-2/a.py:1"]
+            .map(|it| run(&[(&crash(it), Some(25))]).remove(0));
+        let known = Identity::new(&first, &build("a"));
+        assert!(!known.explains(&other, &build("b")) && known.explains(&moved, &build("b")));
+        assert!(known.in_other_checkout().explains(&other, &build("b")));
     }
 
     #[test]

@@ -29,6 +29,8 @@ pub(super) enum Bug {
     Updates,
     /// Any of these failures.
     Shown(Vec<Target>),
+    /// This crash, at this source line.
+    Crash(Target, String),
 }
 
 impl Bug {
@@ -86,6 +88,13 @@ impl Bug {
                 .collect();
         }
         let findings = Symptom::with_findings(results).into_iter();
+        if let Some(location) = &chosen.location {
+            let crashes =
+                findings.filter(|(it, finding)| *it == chosen.symptom && finding.location == chosen.location);
+            return crashes
+                .map(|(_, it)| Self::Crash(Target::of_finding(it), location.clone()))
+                .collect();
+        }
         let same = findings.filter(|(it, _)| *it == chosen.symptom || chosen.companions.contains(it));
         vec![Self::Shown(
             same.map(|(_, finding)| Target::of_finding(finding)).collect(),
@@ -95,14 +104,22 @@ impl Bug {
     /// The same for any kind of violation.
     pub(super) fn of_any_kind(&self) -> Self {
         match self {
-            Self::Planted | Self::Updates => self.clone(),
+            Self::Planted | Self::Updates | Self::Crash(..) => self.clone(),
             Self::Shown(targets) => Self::Shown(targets.iter().map(Target::of_any_kind).collect()),
         }
     }
 
     /// The failure by which a run shows it, that of its counterexample first.
     pub(super) fn shown_in(&self, results: &RunResults) -> Option<Target> {
+        if let Self::Crash(target, _) = self {
+            return results
+                .assessment
+                .confirmed()
+                .any(|it| self.explains(it))
+                .then(|| target.clone());
+        }
         let shows = |claim: &&Claim| match self {
+            Self::Crash(..) => false,
             Self::Planted => !claim.claim_overridden,
             Self::Updates => !claim.claim_overridden && is_of_updates(claim, results),
             Self::Shown(targets) => targets.iter().any(|target| target.covers(&Target::of(claim))),
@@ -121,6 +138,9 @@ impl Bug {
             Self::Planted => finding.kind.verdict() == RunVerdict::Violation,
             Self::Updates => finding.kind == FindingKind::Violation,
             Self::Shown(_) => self.lists(&Target::of_finding(finding)),
+            Self::Crash(target, location) => {
+                *target == Target::of_finding(finding) && finding.location.as_ref() == Some(location)
+            }
         }
     }
 
@@ -135,6 +155,7 @@ impl fmt::Display for Bug {
         match self {
             Self::Planted => f.write_str("any violation, because the run has a mutant"),
             Self::Updates => f.write_str("wrong responses to updates, in any read mode"),
+            Self::Crash(target, location) => write!(f, "{target} at {location}"),
             Self::Shown(targets) => {
                 let targets: Vec<String> = targets.iter().map(Target::to_string).collect();
                 f.write_str(&targets.join(" or "))
@@ -150,6 +171,17 @@ mod tests {
         let findings = crate::samples::findings();
         let assertion = crate::samples::run(&findings[1..2]);
         assert!(!Bug::all(&crate::samples::run(&findings[..2]), false)[0].is_in(&assertion));
+    }
+
+    #[test]
+    fn a_chosen_crash_keeps_its_source_line() {
+        let [first, other] = ["a.py:1", "b.py:8"].map(|location| {
+            let mut crash = Finding::crash("n1", Some("exited with status 1: KeyError: N".to_owned()), "");
+            crash.location = Some(location.to_owned());
+            crate::samples::run(&[crash])
+        });
+        let bug = Bug::of(&Occurrence::all(&first)[0], &first).remove(0);
+        assert!(bug.is_in(&first) && !bug.is_in(&other));
     }
 
     #[test]

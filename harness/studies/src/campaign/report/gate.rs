@@ -56,12 +56,14 @@ impl Report {
             )
         });
         [
+            Vec::from_iter(self.too_little_tested().filter(|_| self.lost_units > 0)),
             self.findings.night.doubts(),
-            Vec::from_iter(
-                self.unfinished
-                    .iter()
-                    .map(|why| format!("these results are not current: {why}")),
-            ),
+            Vec::from_iter(self.unfinished.iter().map(|why| {
+                format!(
+                    "these results are not current: {}",
+                    why.lines().next().unwrap_or_default()
+                )
+            })),
             self.unconfirmed.clone(),
             self.errors.clone(),
             undecided.collect(),

@@ -200,7 +200,7 @@ impl Report {
                     format!("the known issue {id} is not a bug of this campaign; correct or remove its entry")
                 }
                 (Some(entry), _) if !entry.is_open() => {
-                    format!("the known issue {id} is fixed; remove its entry")
+                    format!("the known issue {id} is no longer open; remove its entry")
                 }
                 (Some(entry), Some(date)) if issue.has_expired(night) => {
                     entry.has_expired = true;

@@ -79,7 +79,7 @@ impl Tonight<'_> {
             masked.retain(|it| !tried.contains(&it.unit.id));
             if let Some(masked) = masked.first().filter(|_| !has_new) {
                 tried.insert(masked.unit.id.clone());
-                match masked.test.duration() <= executor.left() {
+                match masked.time(Reproducer::duration) <= executor.left() {
                     true => self.unmask(&mut executor, masked, keep)?,
                     false => self.leave_masked(masked.unit)?,
                 }
@@ -91,7 +91,9 @@ impl Tonight<'_> {
             tried.insert(bug.id.clone());
             let is_here = self.directory.path().join(run).is_dir() && !reproducer.arguments.is_empty();
             if let (true, Some(_claimed)) = (is_here, self.directory.claim(self.lock_place(&bug.id))?) {
-                let reserved = masked.first().map_or(Duration::ZERO, |it| it.test.wall_time());
+                let reserved = masked
+                    .first()
+                    .map_or(Duration::ZERO, |it| it.time(Reproducer::wall_time));
                 let time = executor.left().saturating_sub(reserved.min(executor.left() / 2));
                 let deadline = executor.elapsed() + time / pending.len() as u32;
                 let case = Case {

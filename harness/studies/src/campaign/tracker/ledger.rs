@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunVerdict;
 
-use super::bug::{Activity, Bug, State, StoredRun};
+use super::bug::{Bug, State, StoredRun};
 use super::event::{Event, Found, Investigated, Replayed};
 use super::legacy;
 use crate::bugs::{Faults, Occurrence, Replay};
@@ -67,9 +67,12 @@ impl Ledger {
             units: night.plan.units.iter().map(|it| (it.id.as_str(), it)).collect(),
         };
         for bug in &mut self.bugs {
-            bug.tonight = Activity::default();
+            let newly_failing = std::mem::take(&mut bug.tonight).newly_failing;
             match self.abandoned.as_ref() == Some(&bug.changed) {
-                true => context.name.clone_into(&mut bug.changed),
+                true => {
+                    context.name.clone_into(&mut bug.changed);
+                    bug.tonight.newly_failing = newly_failing;
+                }
                 false => bug.state = bug.state.max(State::Open),
             }
         }

@@ -285,7 +285,7 @@ fn a_known_issue_passes_every_gate_until_it_expires_or_is_fixed() {
             && report.notes[0].contains("expired on 2026-01-02")
     );
     story.on("fix").replay(Replay::Clean);
-    assert!(story.report(&file).notes[0].contains("is fixed"));
+    assert!(story.report(&file).notes[0].contains("is no longer open"));
 }
 
 #[test]

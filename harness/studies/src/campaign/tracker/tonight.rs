@@ -203,11 +203,8 @@ impl<'a> Tonight<'a> {
         {
             None => self.share,
             Some(bugs) => {
-                let repetition = found
-                    .unit
-                    .as_ref()
-                    .and_then(|_| unmasked(&found.reproducer, &bugs));
-                repetition.map_or(Duration::ZERO, |it| it.wall_time())
+                let tests = found.unit.iter().flat_map(|_| unmasked(&found.reproducer, &bugs));
+                tests.map(|it| it.wall_time()).sum()
             }
         };
         self.reserved = self.share.min(self.reserved + needed);

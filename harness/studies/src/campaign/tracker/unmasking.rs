@@ -4,12 +4,14 @@
 //! frequent bug would therefore hide the bugs of the other types for as long as it is open.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::bug::Bug;
 use super::event::Event;
 use super::ledger::Ledger;
 use super::reproducer::Reproducer;
 use super::tonight::Tonight;
+use crate::bugs::Faults;
 use crate::campaign::partition::Partition;
 use crate::campaign::plan::Unit;
 use crate::executor::Batches;
@@ -20,16 +22,27 @@ use crate::store::compaction::{self, Keep};
 /// The store of the repetitions, beside those of the bugs.
 const STORE: &str = "masked";
 
-/// A test without the faults of its bugs, if other faults remain.
-pub(super) fn unmasked(test: &Reproducer, bugs: &[&Bug]) -> Option<Reproducer> {
-    test.without(&bugs.iter().flat_map(|bug| bug.identity.faults.clone()).collect())
+/// A test without the faults of its bugs. If no fault would remain, one test for each type of fault instead.
+pub(super) fn unmasked(test: &Reproducer, bugs: &[&Bug]) -> Vec<Reproducer> {
+    let faults: Faults = bugs.iter().flat_map(|bug| bug.identity.faults.clone()).collect();
+    let only = |kept| test.without(&faults.iter().filter(|it| *it != kept).cloned().collect());
+    match test.without(&faults) {
+        Some(test) => vec![test],
+        None => faults.iter().filter_map(only).collect(),
+    }
 }
 
 /// A unit that needs a repetition.
 pub(super) struct Masked<'a> {
     place: usize,
     pub(super) unit: &'a Unit,
-    pub(super) test: Reproducer,
+    tests: Vec<Reproducer>,
+}
+
+impl Masked<'_> {
+    pub(super) fn time(&self, of: fn(&Reproducer) -> Duration) -> Duration {
+        self.tests.iter().map(of).sum()
+    }
 }
 
 impl<'a> Tonight<'a> {
@@ -50,11 +63,8 @@ impl<'a> Tonight<'a> {
                     .iter()
                     .filter(|bug| bug.tonight.units.contains(&unit.id)),
             );
-            Some(Masked {
-                place,
-                unit,
-                test: unmasked(&Reproducer::of_unit(unit), &bugs)?,
-            })
+            let tests = unmasked(&Reproducer::of_unit(unit), &bugs);
+            (!tests.is_empty()).then_some(Masked { place, unit, tests })
         });
         Ok(masked.collect())
     }
@@ -63,12 +73,20 @@ impl<'a> Tonight<'a> {
         let Some(_claimed) = self.directory.claim(masked.place)? else {
             return Ok(());
         };
-        let (unit, target) = (masked.unit, &masked.test.target);
-        output::note(&format!(
-            "repeating unit {} without the faults of its bugs",
-            unit.id
-        ));
-        let child = self.execute(executor, self.command(&masked.test, target, STORE)?, target)?;
+        for test in &masked.tests {
+            if self.repeat(executor, masked.unit, test)? {
+                return Ok(());
+            }
+        }
+        Event::Unmasked(masked.unit.id.clone()).store(self.directory)?;
+        compaction::collect(&self.store_of(STORE), keep).map(drop)
+    }
+
+    /// Runs one test for a unit, and returns whether a signal interrupted it.
+    fn repeat(&mut self, executor: &mut Batches, unit: &Unit, test: &Reproducer) -> Result<bool> {
+        let target = &test.target;
+        output::note(&format!("repeating unit {} with fewer types of fault", unit.id));
+        let child = self.execute(executor, self.command(test, target, STORE)?, target)?;
         match child.stored() {
             Some(run) => {
                 self.add_extra_run((unit.product(), target), &run.results, &run.directory, |_| false)?;
@@ -81,10 +99,7 @@ impl<'a> Tonight<'a> {
                 self.add_warning(STORE, output::shortened(&summary), &self.directory.store(unit))?;
             }
         }
-        if !child.was_interrupted {
-            Event::Unmasked(unit.id.clone()).store(self.directory)?;
-        }
-        compaction::collect(&self.store_of(STORE), keep).map(drop)
+        Ok(child.was_interrupted)
     }
 
     /// Reports a unit for whose repetition no time is left.
