@@ -31,12 +31,12 @@ macro_rules! anomalies {
 }
 
 anomalies! {
-    /// A read returned a value that had been overwritten before the read began.
+    /// A read returned a value that had been overwritten before the read began, as a write or another process's read shows.
     StaleRead = "stale-read",
     /// An acknowledged or observed write is permanently gone: a cas succeeded on the previous value, or all later reads
     /// miss it.
     LostWrite = "lost-write",
-    /// A read returned a newer value, and a later one an older value.
+    /// One process read a newer value, and then an older one.
     NonMonotonicReads = "non-monotonic-reads",
     /// An operation observed a value that was never written.
     PhantomValue = "phantom-value",

@@ -322,7 +322,7 @@ impl<'a> Case<'a> {
                 self.teller.sentence(self.culprit.op),
                 self.teller.gap(before.op, self.culprit.op),
             );
-            return Some((AnomalyClass::NonMonotonicReads, reason));
+            return Some((self.teller.regression(before.op, self.culprit.op), reason));
         }
         None
     }

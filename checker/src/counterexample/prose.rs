@@ -10,6 +10,14 @@ pub(crate) struct Teller<'a> {
 }
 
 impl<'a> Teller<'a> {
+    /// The anomaly of a `later` read that saw less than an `earlier` one. Monotonic reads are a guarantee for one process.
+    pub(super) fn regression(self, earlier: u32, later: u32) -> super::AnomalyClass {
+        match self.op(earlier).process == self.op(later).process {
+            true => super::AnomalyClass::NonMonotonicReads,
+            false => super::AnomalyClass::StaleRead,
+        }
+    }
+
     pub(crate) fn op(self, position: u32) -> &'a Op {
         &self.history.ops[position as usize]
     }

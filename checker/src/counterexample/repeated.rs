@@ -24,7 +24,7 @@ pub(super) fn classify(teller: Teller<'_>, ops: &[KeyOp], culprit: &KeyOp) -> Op
     let class = match other.effect.writes() {
         _ if culprit.effect.writes().is_some() => AnomalyClass::NoLinearization,
         Some(_) => AnomalyClass::StaleRead,
-        None => AnomalyClass::NonMonotonicReads,
+        None => teller.regression(other.op, culprit.op),
     };
     if updates.is_empty() {
         return Some((

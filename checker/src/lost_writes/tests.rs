@@ -247,7 +247,7 @@ fn a_write_that_was_only_read_vanishes_but_is_not_lost() {
         of(1, read(1, (70, 80))),
         of(2, read(1, (70, 80))),
     ]);
-    assert_eq!(class, AnomalyClass::NonMonotonicReads);
+    assert_eq!(class, AnomalyClass::StaleRead);
     let start = "write 2 was never acknowledged, but its value was read and then vanished: process ";
     assert!(reason.starts_with(start), "{reason}");
 }

@@ -119,14 +119,18 @@ fn a_write_of_unknown_outcome_counts_from_when_it_was_seen() {
 }
 
 #[test]
-fn a_newer_value_followed_by_an_older_one_is_non_monotonic() {
-    let c = found(vec![
-        write(1, 1, 0, 1),
-        write(2, 2, 2, 30),
-        read(3, 2, 4, 5),
-        read(4, 1, 8, 9),
-    ]);
-    assert_eq!(c.class, AnomalyClass::NonMonotonicReads);
+fn an_older_value_after_a_newer_one_is_non_monotonic_only_for_one_process() {
+    let second_reader = |process| {
+        found(vec![
+            write(1, 1, 0, 1),
+            write(2, 2, 2, 30),
+            read(3, 2, 4, 5),
+            read(process, 1, 8, 9),
+        ])
+    };
+    assert_eq!(second_reader(3).class, AnomalyClass::NonMonotonicReads);
+    let c = second_reader(4);
+    assert_eq!(c.class, AnomalyClass::StaleRead);
     assert_eq!(
         c.reason,
         "process 4 read 1, 3.0 ms after process 3 read 2, though 2 is newer than 1"
@@ -222,7 +226,7 @@ fn reads_of_repeated_values_can_be_non_monotonic() {
         write(2, 3, 2, 4),
         write(3, 3, 3, 5),
         read(4, 4, 6, 7),
-        read(5, 3, 8, 9),
+        read(4, 3, 8, 9),
     ]);
     assert_eq!(c.class, AnomalyClass::NonMonotonicReads);
     assert!(
