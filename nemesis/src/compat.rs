@@ -5,7 +5,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::faults::minority_corruption;
+use crate::faults::{minority_corruption, stalled_clock};
 use crate::node::NodeSet;
 use crate::schedule::corruption::Corruption;
 use crate::schedule::{CustomFault, FaultKind, FaultVariant};
@@ -14,18 +14,21 @@ use crate::schedule::{CustomFault, FaultKind, FaultVariant};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AddedVariant {
     MinorityCorruption(Corruption),
+    LeaderStalls,
 }
 
 impl AddedVariant {
     pub(crate) fn kind(self) -> FaultKind {
         match self {
             Self::MinorityCorruption(_) => FaultKind::CorruptFile,
+            Self::LeaderStalls => FaultKind::Clock,
         }
     }
 
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::MinorityCorruption(corruption) => corruption.name,
+            Self::LeaderStalls => "leader-stalls",
         }
     }
 
@@ -41,6 +44,15 @@ impl AddedVariant {
                 skews_clocks: false,
                 needs: &[],
                 build: minority_corruption::build,
+            },
+            Self::LeaderStalls => CustomFault {
+                name,
+                summary: "the leader's clock almost stops",
+                targets: &[NodeSet::Primaries],
+                stops_nodes: false,
+                skews_clocks: true,
+                needs: &[],
+                build: stalled_clock,
             },
         }
     }
@@ -59,11 +71,18 @@ impl From<AddedVariant> for FaultVariant {
             handles.push((variant, Box::leak(Box::new(variant.new_handle()))));
             handles.len() - 1
         });
-        Self::Custom(handles[index].1, NodeSet::One)
+        let handle = handles[index].1;
+        Self::Custom(handle, handle.targets[0])
     }
 }
 
 impl FaultVariant {
+    /// `clock:leader-stalls`. No generated schedule has it, because it exceeds every bound on clock drift.
+    #[must_use]
+    pub fn leader_stalls() -> Self {
+        AddedVariant::LeaderStalls.into()
+    }
+
     /// The built-in variant for which this is a handle, if it is one.
     pub(crate) fn added(self) -> Option<AddedVariant> {
         let Self::Custom(fault, _) = self else { return None };

@@ -271,6 +271,14 @@ pub trait Fault: Send {
     }
 }
 
+/// The rate of a stalled clock. The timers of a node divide by it, so it cannot be 0.
+const STALLED_RATE: f64 = 0.01;
+
+pub(crate) fn stalled_clock(aim: Aim) -> Box<dyn Fault> {
+    let seed = aim.seed;
+    Box::new(clock::Clock::new(aim, clock::Bend::Rate(STALLED_RATE), seed))
+}
+
 /// The fault that `scheduled` describes.
 #[must_use]
 pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {

@@ -61,8 +61,10 @@ pub(super) fn named(name: &str) -> Option<FaultVariant> {
 
 impl FaultVariant {
     pub(crate) fn corruption(self) -> Option<Corruption> {
-        self.added()
-            .map(|AddedVariant::MinorityCorruption(corruption)| corruption)
+        match self.added()? {
+            AddedVariant::MinorityCorruption(corruption) => Some(corruption),
+            AddedVariant::LeaderStalls => None,
+        }
     }
 
     /// Whether it corrupts files on a fixed minority of the nodes, which may keep running with them.
@@ -79,9 +81,10 @@ impl FaultVariant {
 
     /// Whether it exists in a cluster of `count` nodes, with any file pattern.
     pub(super) fn exists(self, count: usize) -> bool {
-        match self.corrupts_minority() {
-            true => count >= NODES_MIN,
-            false => self.kind().variants(count).contains(&self),
+        match self.added() {
+            Some(AddedVariant::MinorityCorruption(_)) => count >= NODES_MIN,
+            Some(AddedVariant::LeaderStalls) => true,
+            None => self.kind().variants(count).contains(&self),
         }
     }
 }

@@ -112,6 +112,7 @@ impl FaultVariant {
         match kind {
             FaultKind::Action => Some(Self::Action(action_name(name))),
             FaultKind::CorruptFile => corruption::named(name).or_else(listed),
+            FaultKind::Clock if name == Self::leader_stalls().name() => Some(Self::leader_stalls()),
             _ => listed(),
         }
     }

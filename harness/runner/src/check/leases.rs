@@ -9,6 +9,7 @@ use std::path::Path;
 
 use splitbrain_checker::call::{Call, Datum};
 
+use splitbrain_nemesis::schedule::FaultVariant;
 use splitbrain_nemesis::schedule::{DRIFT, FaultKind};
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::NemesisEvent;
@@ -39,6 +40,14 @@ impl Tolerance {
         let has_faults = test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks);
         if !has_faults || !test.ops()?.model.has_leases() {
             return None;
+        }
+        if test
+            .schedule
+            .events
+            .iter()
+            .any(|it| it.variant == FaultVariant::leader_stalls())
+        {
+            return Some(Self::unlimited());
         }
         let file = match history.is_dir() {
             true => history.join("nemesis.jsonl"),
