@@ -19,6 +19,8 @@ use crate::network::{Channel, Namespace};
 const PREFIX: &str = "SPLITBRAIN";
 /// The chain that only counts packets. It lacks the prefix, because it outlasts the faults.
 const METER: &str = "METER";
+/// The chain of the queue that delays packets for a whole run. It lacks the prefix for the same reason.
+const LATENCY: &str = "LATENCY";
 
 /// An action on the packets from or to some peers. Each has its own chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -207,7 +209,26 @@ impl Firewall {
         treatment: Treatment,
         peers: &[Ipv4Addr],
     ) -> Result<(), FirewallError> {
-        let chain = treatment.chain();
+        self.add_chain(namespace, &treatment.chain(), treatment, peers)
+    }
+
+    /// Sends the packets from `peers` to a queue for the rest of the run.
+    pub(crate) fn add_permanent_queue(
+        &self,
+        namespace: &Namespace,
+        queue: u16,
+        peers: &[Ipv4Addr],
+    ) -> Result<(), FirewallError> {
+        self.add_chain(Some(namespace), LATENCY, Treatment::Queue(queue), peers)
+    }
+
+    fn add_chain(
+        &self,
+        namespace: Option<&Namespace>,
+        chain: &str,
+        treatment: Treatment,
+        peers: &[Ipv4Addr],
+    ) -> Result<(), FirewallError> {
         let mut rules = format!(":{chain} - [0:0]\n");
         for rule in passes(treatment) {
             writeln!(rules, "-A {chain} {rule} -j RETURN").expect("writing to a string succeeds");

@@ -24,6 +24,7 @@ pub mod messages;
 mod nemesis_event;
 mod page;
 mod plots;
+pub mod read_cost;
 mod report;
 pub mod results;
 pub mod store;

@@ -413,6 +413,12 @@ pub struct RunResults {
     /// The median time from the start of a fault at the leader to that write, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover_ms: Option<f64>,
+    /// What `--read-cost` measured.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_costs: Vec<crate::read_cost::ReadCost>,
+    /// Whether the clients waited for a CPU most of the time, so that the timings describe the host and not the system.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overloaded: bool,
     /// The fraction of the requests of the load that succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub availability: Option<f64>,

@@ -52,7 +52,13 @@ impl Disk {
     }
 
     pub(crate) fn has_synced(&self) -> bool {
-        self.state().image.syncs > 0
+        self.syncs() > 0
+    }
+
+    /// How often the node has synced a file, a directory or the whole disk since the disk was last settled.
+    #[must_use]
+    pub fn syncs(&self) -> u64 {
+        self.state().image.syncs
     }
 
     /// What the power failure after `inventory` did.

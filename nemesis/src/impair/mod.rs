@@ -5,13 +5,14 @@
 //! can also treat each direction between two nodes separately, which a link's queueing discipline cannot.
 //!
 //! Effects of different types combine. Each node has a single queue, because a packet that returns from a queue skips
-//! the rest of its table. The thread runs while an effect is active. If it or the harness dies, packets pass
-//! (`--queue-bypass`).
+//! the rest of its table. The thread runs while an effect is active, or from the time that a latency is set. If it
+//! or the harness dies, packets pass (`--queue-bypass`).
 //!
 //! A duplicate is sent from a raw socket over the loopback interface of the node's namespace, whose packets are not
 //! queued.
 
 mod effect;
+mod latency;
 mod messages;
 mod packet;
 mod queue;
@@ -21,6 +22,7 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 pub use effect::{Effect, Spread, Tally};
 use rand_chacha::ChaCha8Rng;
@@ -29,6 +31,7 @@ use crate::events::Events;
 use crate::firewall::{Firewall, FirewallError, Treatment};
 use crate::network::{Channel, Namespace};
 use effect::Applied;
+use latency::Latency;
 use queue::Queue;
 use worker::Worker;
 
@@ -53,10 +56,11 @@ pub(crate) struct Impairer {
     /// The senders whose packets can be impaired: all other nodes.
     peers: Vec<Ipv4Addr>,
     effects: Effects,
+    latency: Arc<Mutex<Latency>>,
     events: Events,
     /// Whether triggers or holds need to see the messages.
     is_watched: AtomicBool,
-    /// Exists while there are effects, or the messages are watched.
+    /// Exists while there are effects or a latency, or the messages are watched.
     worker: Mutex<Option<Worker>>,
 }
 
@@ -73,6 +77,7 @@ impl Impairer {
             namespace,
             peers,
             effects: Effects::default(),
+            latency: Arc::default(),
             events,
             is_watched: AtomicBool::new(false),
             worker: Mutex::new(None),
@@ -104,16 +109,48 @@ impl Impairer {
         }
     }
 
+    /// Delays and counts all packets from `sources` from now on. The first call must precede all effects.
+    pub(crate) fn set_latency(&self, sources: Vec<Ipv4Addr>, delay: Duration) -> Result<(), ImpairError> {
+        let mut worker = lock(&self.worker);
+        if worker.is_none() {
+            *worker = Some(self.start_worker().map_err(ImpairError::Queue)?);
+            Firewall::find()?.add_permanent_queue(&self.namespace, QUEUE, &self.peers)?;
+        }
+        let mut latency = lock(&self.latency);
+        (latency.sources, latency.delay) = (sources, delay);
+        Ok(())
+    }
+
+    fn has_latency(&self) -> bool {
+        !lock(&self.latency).sources.is_empty()
+    }
+
+    /// The bytes that other nodes have sent to this one since a latency was set.
+    pub(crate) fn bytes(&self) -> u64 {
+        lock(&self.latency).bytes
+    }
+
+    fn start_worker(&self) -> io::Result<Worker> {
+        Worker::start(
+            &self.namespace,
+            Arc::clone(&self.effects),
+            Arc::clone(&self.latency),
+            self.events.clone(),
+        )
+    }
+
     fn open(&self, worker: &mut Option<Worker>) -> Result<(), ImpairError> {
         if worker.is_some() {
             return Ok(());
         }
-        let started = Worker::start(&self.namespace, Arc::clone(&self.effects), self.events.clone());
-        let queued = started.map_err(ImpairError::Queue).and_then(|started| {
-            *worker = Some(started);
-            let firewall = Firewall::find()?;
-            Ok(firewall.add(Some(&self.namespace), Treatment::Queue(QUEUE), &self.peers)?)
-        });
+        let queued = self
+            .start_worker()
+            .map_err(ImpairError::Queue)
+            .and_then(|started| {
+                *worker = Some(started);
+                let firewall = Firewall::find()?;
+                Ok(firewall.add(Some(&self.namespace), Treatment::Queue(QUEUE), &self.peers)?)
+            });
         if queued.is_err() {
             // The queue then has no reader, and no rule fills it.
             *worker = None;
@@ -140,6 +177,10 @@ impl Impairer {
     }
 
     fn close(&self, worker: &mut Option<Worker>) -> Result<(), ImpairError> {
+        if self.has_latency() {
+            lock(&self.effects).clear();
+            return Ok(());
+        }
         Firewall::find()?.remove(Some(&self.namespace), Treatment::Queue(QUEUE))?;
         lock(&self.effects).clear();
         match worker.take() {
@@ -160,7 +201,7 @@ impl Impairer {
 
     /// Whether nothing is impaired.
     pub(crate) fn is_idle(&self) -> bool {
-        lock(&self.worker).is_none() && lock(&self.effects).is_empty()
+        (lock(&self.worker).is_none() || self.has_latency()) && lock(&self.effects).is_empty()
     }
 }
 

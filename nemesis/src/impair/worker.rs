@@ -6,8 +6,8 @@ use std::io;
 use std::net::SocketAddrV4;
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
 use std::os::unix::net::UnixDatagram;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
@@ -19,6 +19,7 @@ use nix::sys::socket::{
 use nix::sys::time::TimeSpec;
 
 use super::effect::decide;
+use super::latency::Latency;
 use super::messages::Messages;
 use super::packet::Kind;
 use super::queue::{Queue, Queued};
@@ -39,7 +40,12 @@ pub(super) struct Worker {
 
 impl Worker {
     /// Binds the queue of the namespace and reads it from now on.
-    pub(super) fn start(namespace: &Namespace, effects: Effects, events: Events) -> io::Result<Self> {
+    pub(super) fn start(
+        namespace: &Namespace,
+        effects: Effects,
+        latency: Arc<Mutex<Latency>>,
+        events: Events,
+    ) -> io::Result<Self> {
         let (queue, raw) = namespace.run(|| Ok((Queue::bind(QUEUE)?, raw_socket()?)))?;
         let stop = Arc::new(AtomicBool::new(false));
         let requested = Arc::clone(&stop);
@@ -51,6 +57,7 @@ impl Worker {
             queue,
             raw,
             effects,
+            latency,
             held: BinaryHeap::new(),
             count: 0,
             events,
@@ -112,6 +119,7 @@ struct Line {
     /// The socket that sends duplicates.
     raw: OwnedFd,
     effects: Effects,
+    latency: Arc<Mutex<Latency>>,
     held: BinaryHeap<Reverse<Held>>,
     /// The number of packets received.
     count: u64,
@@ -171,7 +179,8 @@ impl Line {
         // Packets other than IPv4 pass unchanged.
         if let Some(kind) = Kind::of(&payload) {
             let classified = self.messages.classify(kind, &payload, now);
-            let decision = decide(&mut lock(&self.effects), kind, now);
+            let arrival = lock(&self.latency).arrival(kind, payload.len(), now);
+            let decision = decide(&mut lock(&self.effects), kind, arrival);
             held.release = decision.release;
             let flipped = decision
                 .flip

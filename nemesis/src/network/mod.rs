@@ -34,7 +34,7 @@ pub use probe::{Arrival, Channel, DATAGRAM_BYTES_MIN, Endpoint, ProbeRound};
 use splitbrain_clock::real;
 
 use crate::events::Events;
-use crate::impair::Impairer;
+use crate::impair::{ImpairError, Impairer};
 use crate::node::Node;
 use blocked::BlockedLinks;
 use client_links::ClientLinks;
@@ -283,6 +283,23 @@ impl Network {
     #[must_use]
     pub fn namespace(&self, node: Node) -> &Namespace {
         &self.namespaces[node.index()]
+    }
+
+    /// Delays every packet between two [nodes](Self::nodes) by this time, from now on. The first call must precede all faults.
+    ///
+    /// # Errors
+    /// If packets cannot be queued.
+    pub fn set_latency(&self, delay: Duration) -> Result<(), ImpairError> {
+        let sources = Vec::from_iter(self.nodes.iter().map(|node| address(*node)));
+        self.nodes
+            .iter()
+            .try_for_each(|node| self.impairer(*node).set_latency(sources.clone(), delay))
+    }
+
+    /// The size of all packets between the nodes since [`Self::set_latency`] was first called, with their IP headers.
+    #[must_use]
+    pub fn bytes_between_nodes(&self) -> u64 {
+        self.nodes.iter().map(|node| self.impairer(*node).bytes()).sum()
     }
 
     /// The impairer of the packets that `node` receives.

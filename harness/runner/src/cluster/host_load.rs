@@ -10,6 +10,9 @@ use std::time::{Duration, Instant};
 use procfs::process::Process;
 use splitbrain_nemesis::process::{NodeState, Nodes};
 
+/// The host is overloaded if the harness waits for a CPU for more than this share of the time.
+pub(crate) const CPU_WAIT_MAX: f64 = 0.5;
+
 /// The greatest share of its time, in percent, that a node's threads may have waited for a processor.
 const WAITING_PERCENT_MAX: u128 = 10;
 /// How long a small file may take to be on disk: half of the least election timeout of the bundled systems.

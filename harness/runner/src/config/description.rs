@@ -120,6 +120,10 @@ impl Test {
             (!self.speed.is_real()).then(|| ("speed", format!("{}; all times are the system's", self.speed)));
         let rows = shrunk_from
             .chain(speed)
+            .chain(
+                self.latency
+                    .map(|it| ("latency", format!("{it} between nodes, each way"))),
+            )
             .chain(rows)
             .filter(|(name, _)| !self.is_driverless() || !of_clients.contains(name));
         rows.map(|(name, value)| (name.to_owned(), value)).collect()

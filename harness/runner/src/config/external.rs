@@ -83,6 +83,11 @@ pub(super) fn complete(test: &mut Test, is_allowed: bool) -> Result<()> {
             "the clocks of the nodes cannot be accelerated",
         ),
         (
+            test.delays_packets(),
+            "--latency or --read-cost",
+            "the packets between the nodes cannot be delayed",
+        ),
+        (
             test.sights,
             "--coverage",
             "the packets between the nodes cannot be observed",

@@ -415,6 +415,19 @@ pub struct TestOptions {
         help_heading = "Load"
     )]
     pub writes_avoid_faults: Option<bool>,
+    /// Delay every packet between two nodes by this time; a plain number is in milliseconds [default: 0]
+    #[arg(
+        long,
+        value_name = "TIME",
+        env = "SPLITBRAIN_LATENCY",
+        hide_env = true,
+        allow_hyphen_values = true,
+        help_heading = "Faults"
+    )]
+    pub latency: Option<super::Latency>,
+    /// After the load, measure the round trips, bytes and disk syncs of a read in each mode (register workload)
+    #[arg(long, value_name = "all|network", env = "SPLITBRAIN_READ_COST", hide_env = true, hide_possible_values = true, num_args = 0..=1, require_equals = true, default_missing_value = "all", help_heading = "Run")]
+    pub read_cost: Option<super::CostScope>,
     /// Run all clocks N times as fast, or choose N from the load. All times but --check-time-limit are then in the system's
     /// time [default: 1]
     #[arg(
@@ -545,6 +558,8 @@ impl TestOptions {
             sights: self.sights || lower.sights,
             store: self.store.or(lower.store),
             writes_avoid_faults: self.writes_avoid_faults.or(lower.writes_avoid_faults),
+            latency: self.latency.or(lower.latency),
+            read_cost: self.read_cost.or(lower.read_cost),
             speed: self.speed.or(lower.speed),
             build: self.build.or(lower.build),
             allow_external: self.allow_external,

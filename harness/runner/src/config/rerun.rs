@@ -23,6 +23,7 @@ const CLIENT_FLAGS: [&str; 7] = [
 /// The flags that may stand alone.
 const STOP_ON_VIOLATION: &str = "stop-on-violation";
 const WRITES_AVOID_FAULTS: &str = "writes-avoid-faults";
+const READ_COST: &str = "read-cost";
 
 /// The command line of `test`, with everything that shapes the run and is not a fixed default.
 #[must_use]
@@ -55,7 +56,8 @@ pub fn line(command: &str, arguments: &[(&'static str, String)]) -> String {
         // The released name stays in `arguments`, from which a campaign derives the ids of its units.
         let flag = if *flag == "claim" { "consistency" } else { flag };
         // Otherwise the value would be parsed as a positional argument, or as another flag.
-        let is_attached = [STOP_ON_VIOLATION, WRITES_AVOID_FAULTS].contains(&flag) || value.starts_with('-');
+        let is_attached =
+            [STOP_ON_VIOLATION, WRITES_AVOID_FAULTS, READ_COST].contains(&flag) || value.starts_with('-');
         let separator = if is_attached { '=' } else { ' ' };
         line += &format!(" --{flag}{separator}{}", quoted(value));
     }
@@ -133,6 +135,12 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
     }
     if test.writes_avoid_faults {
         add(WRITES_AVOID_FAULTS, "true".to_owned());
+    }
+    if let Some(latency) = test.latency {
+        add("latency", latency.to_string());
+    }
+    if let Some(scope) = test.read_cost {
+        add(READ_COST, scope.name().to_owned());
     }
     if let Some(control) = test.control {
         add("control", control.to_string());

@@ -106,6 +106,8 @@ impl Request<'_> {
             workload: self.workload.name.to_owned(),
             move_every: optional("client switch interval", options.move_every)?,
             writes_avoid_faults: options.writes_avoid_faults.unwrap_or_default(),
+            latency: options.latency.filter(|it| !it.0.0.is_zero()),
+            read_cost: options.read_cost,
             op_timeout: positive(
                 "op timeout",
                 options.op_timeout.unwrap_or(usual_op_timeout(system)?),
@@ -245,6 +247,7 @@ impl Request<'_> {
         } = self;
         let (layout, time_limit) = (test.layout(), test.time_limit);
         test.mix = mix(options, system, workload)?;
+        super::latency::check(test)?;
         if test.writes_avoid_faults && workload.ops.is_some() {
             return Err(contradiction(format!(
                 "--writes-avoid-faults applies only to the workload register, not to {}; omit it",

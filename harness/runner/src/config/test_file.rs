@@ -96,6 +96,12 @@ pub struct Test {
     /// Whether the nodes that a fault targets receive only reads.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub writes_avoid_faults: bool,
+    /// The delay of every packet between two nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latency: Option<super::Latency>,
+    /// Set if the cost of its reads is measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_cost: Option<super::CostScope>,
     /// How fast its clocks run. Its durations are in the system's time. A stored test has the speed that was used.
     #[serde(default, skip_serializing_if = "Speed::is_real")]
     pub speed: Speed,

@@ -384,6 +384,10 @@ impl<'a> Conclusion<'a> {
         results.ops = examined.counts.clone();
         results.latency_ms = latency_ms(after.latencies.all());
         results.availability = examined.served.fraction();
+        results.read_costs.clone_from(&after.read_costs);
+        results.overloaded = after
+            .cpu_wait
+            .is_some_and(|share| share > crate::cluster::host_load::CPU_WAIT_MAX);
         results.messages = self.messages.as_ref().map(|messages| messages.stats);
         results.stalled_on_busy_host = after.recovery.as_ref().is_some_and(|it| it.is_host_busy)
             || after.unserved.as_ref().is_some_and(Unserved::is_host_busy);

@@ -8,6 +8,7 @@ use splitbrain_nemesis::membership::FixedMembers;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Finding;
+use splitbrain_reports::read_cost::ReadCost;
 use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
 use tokio::sync::watch;
@@ -92,6 +93,7 @@ pub(super) struct Aftermath {
     pub(super) latencies: Latencies,
     /// The requests of an open loop that had waited longer than their timeout for a free client when the load ended.
     pub(super) unsent: u64,
+    pub(super) read_costs: Vec<ReadCost>,
     /// The share of the load's duration for which the threads of the harness waited for a CPU, if the kernel reports it.
     pub(super) cpu_wait: Option<f64>,
     /// The demand for CPUs during the load, if the run is accelerated.
@@ -212,6 +214,7 @@ impl Stage<'_> {
             load_end_ns: 0,
             latencies: Latencies::new(self.test.read_modes.len()),
             unsent: 0,
+            read_costs: Vec::new(),
             cpu_wait: None,
             demand: None,
             in_doubt: None,

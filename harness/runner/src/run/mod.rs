@@ -210,7 +210,7 @@ fn preflight(test: &Test) -> Result<()> {
         .trigger_needs()
         .into_iter()
         .map(|(event, facility)| (format!("trigger {event}"), facility));
-    let needs: Vec<(String, Facility)> = of_faults.chain(of_triggers).collect();
+    let needs: Vec<(String, Facility)> = of_faults.chain(of_triggers).chain(test.latency_needs()).collect();
     if needs.is_empty() || !Kind::of(test).is_sandboxed {
         return Ok(());
     }

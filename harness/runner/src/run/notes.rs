@@ -6,6 +6,7 @@ use super::capture;
 use super::examine::Examined;
 use super::record::Recorded;
 use crate::cluster::container;
+use crate::cluster::host_load::CPU_WAIT_MAX;
 use crate::cluster::membership::orders;
 use crate::config::test_file::Test;
 use crate::faults::actions;
@@ -40,9 +41,6 @@ pub(super) fn hints(test: &Test, recorded: &Recorded) -> Vec<String> {
     );
     hints
 }
-
-/// The host is overloaded if the harness waited for a CPU for more than this share of the load.
-const CPU_WAIT_MAX: f64 = 0.5;
 
 /// A warning if an open loop could not keep its rate. A closed loop has no rate to keep, and is meant to saturate the host.
 fn overload(unsent: u64, due: u64, cpu_wait: Option<f64>, lower: &str) -> Option<String> {
@@ -111,6 +109,7 @@ pub(super) fn notes(
     notes.extend(after.in_doubt.as_ref().map(|(ms, node)| {
         format!("an in-doubt transaction was observed to hold its locks for up to {ms} ms, on {node}")
     }));
+    notes.extend(after.read_costs.iter().map(|cost| format!("read cost of {cost}")));
     notes.extend(capture::note(recorded.heard.as_ref()));
     let postponed = log.postponed();
     if !postponed.is_zero() && !test.schedule.events.is_empty() {

@@ -8,10 +8,10 @@ use tokio::time::{Instant, sleep};
 
 use super::live::{Aftermath, Ending, SILENT_WAIT, Stage};
 use crate::cluster::recovery::Recovery;
-use crate::failure::{Failure, Result};
+use crate::failure::{Failure, Result, host};
 use crate::load::clients::Clients;
 use crate::load::final_keys::FinalKeys;
-use crate::load::{Client, Load};
+use crate::load::{Client, Load, read_cost};
 use crate::suite::{Step, Suite};
 
 const POLL: Duration = Duration::from_millis(20);
@@ -155,6 +155,16 @@ impl Source for DriverClients {
         let (view, load, test) = (ending.view, ending.load, &stage.test);
         clients.retain(|client| !view.is_outside(client.node()));
         if ending.needs_evidence(after) && after.recovery == Some(Recovery::default()) {
+            if test.read_cost.is_some() {
+                stage.progress.phase("measuring the cost of reads");
+                let mut interrupted = stage.interrupted.clone();
+                tokio::select! {
+                    costs = read_cost::measure(test, &stage.cluster, view, &mut clients) => {
+                        after.read_costs = costs.map_err(|error| host("measuring the cost of reads", &error))?;
+                    }
+                    _ = interrupted.wait_for(Option::is_some) => return Ok(()),
+                }
+            }
             let keys = FinalKeys::new(&**load.generator(), test.all_nodes().len(), &test.read_modes);
             let result = stage.final_reads(view, clients, keys, after).await;
             after.unread = load.generator().unread();

@@ -116,7 +116,7 @@ fn unprepared(error: impl std::error::Error + 'static) -> Failure {
 impl Builder<'_> {
     /// A FUSE disk is slow, so the nodes use the host's file system unless a fault needs one.
     fn has_disk(&self, node: Node) -> bool {
-        node.0 <= self.count && self.test.schedule.needs(Facility::Disks)
+        node.0 <= self.count && (self.test.schedule.needs(Facility::Disks) || self.test.counts_syncs())
     }
 
     fn data(&self, node: Node) -> PathBuf {
@@ -156,6 +156,12 @@ impl Builder<'_> {
             nodes.map_err(|error| Failure::Usage(spec.explain(&error)))
         });
         let network = network.with_workloads(workloads?.into_iter().map(Node).collect());
+        if test.delays_packets() {
+            let delay = test.latency.map(|it| it.0.0).unwrap_or_default();
+            network
+                .set_latency(delay)
+                .map_err(|error| host("delaying the packets between the nodes", &error))?;
+        }
         let polled = match test.is_driverless() {
             true => Vec::new(),
             false => Node::range(count - spec.map_or(0, |spec| spec.group_nodes(true))),

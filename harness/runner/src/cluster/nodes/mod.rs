@@ -111,6 +111,12 @@ impl Cluster {
             .map_err(|error| host("syncing a disk", &error))
     }
 
+    /// How often the nodes have synced their FUSE disks since [`Self::settle`].
+    pub(crate) fn syncs(&self) -> u64 {
+        let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
+        disks.iter().map(|(mount, _)| mount.disk().syncs()).sum()
+    }
+
     /// Stores how `node` starts when it joins these members for the `generation`th time.
     pub(super) fn prepare_join(&self, node: Node, members: &[Node], generation: u32) -> std::io::Result<()> {
         let (id, members) = (

@@ -1,0 +1,209 @@
+//! Measures the cost of a read from outside the nodes, one read at a time in an otherwise idle cluster.
+//!
+//! The round trips follow from how much a known delay between the nodes slows a read down. The bytes and the syncs are those
+//! of a series of reads, minus what the idle cluster causes in the same time.
+
+use std::io;
+use std::time::Duration;
+
+use splitbrain_checker::history::{Action, Key, Outcome};
+use splitbrain_reports::read_cost::{ReadCost, Role};
+use tokio::time::{self, Instant};
+
+use super::Client;
+use crate::cluster::host_load::{CPU_WAIT_MAX, CpuWait};
+use crate::cluster::nodes::Cluster;
+use crate::cluster::view::View;
+use crate::config::test_file::Test;
+use crate::workload::Request;
+use crate::workload::ops::Op;
+
+/// The delay between the nodes. It is far above the noise of a host, and far below usual election timeouts.
+const DELAY: Duration = Duration::from_millis(20);
+/// The number of reads without the delay, and with it.
+const READS: u32 = 50;
+const DELAYED_READS: usize = 8;
+/// How often the first read of a client may fail, for example because its session has expired.
+const WARM_UP_READS: usize = 3;
+/// How long the nodes get to finish the work of a read after its response.
+const TAIL: Duration = Duration::from_millis(4);
+/// How long the idle cluster is observed, after half as long for the remaining work of the load.
+const IDLE: Duration = Duration::from_secs(1);
+/// Less than one message and its acknowledgement per read is the noise of the heartbeats.
+const BYTES_MIN: f64 = 100.0;
+/// How far a measured number of one-way delays may be from a whole number.
+const HOPS_ERROR_MAX: f64 = 0.3;
+
+/// The bytes between the nodes, and the syncs of all disks.
+type Counters = [u64; 2];
+
+struct Probe<'a> {
+    test: &'a Test,
+    cluster: &'a Cluster,
+    view: &'a View,
+    key: Key,
+    /// The counters of the idle cluster, per second.
+    idle: [f64; 2],
+}
+
+/// Measures each read mode at one node of each role, and restores the latency of the test.
+pub(crate) async fn measure(
+    test: &Test,
+    cluster: &Cluster,
+    view: &View,
+    clients: &mut [Client],
+) -> io::Result<Vec<ReadCost>> {
+    let key = clients
+        .first()
+        .and_then(|it| it.load.generator().written_keys().pop());
+    let mut probe = Probe {
+        test,
+        cluster,
+        view,
+        key: key.unwrap_or(Key(0)),
+        idle: [0.0; 2],
+    };
+    probe.set_latency(Duration::ZERO)?;
+    time::sleep(IDLE / 2).await;
+    let (start, before) = (Instant::now(), probe.counters());
+    time::sleep(IDLE).await;
+    probe.idle = probe
+        .counted_since(before)
+        .map(|it| it as f64 / start.elapsed().as_secs_f64());
+    let mut costs: Vec<ReadCost> = Vec::new();
+    for client in clients {
+        let mode = &test.read_modes[client.placement.read_mode].name;
+        let is_new = |role: &Role| !costs.iter().any(|it| it.role == *role && it.read_mode == *mode);
+        if let Some(role) = probe.role(client.node()).filter(is_new) {
+            costs.extend(probe.cost(client, ReadCost::new(mode, role)).await?);
+        }
+    }
+    probe.set_latency(test.latency.map(|it| it.0.0).unwrap_or_default())?;
+    costs.sort_by_key(|cost| {
+        (
+            test.read_modes.iter().position(|it| it.name == cost.read_mode),
+            cost.role,
+        )
+    });
+    Ok(costs)
+}
+
+impl Probe<'_> {
+    fn role(&self, node: usize) -> Option<Role> {
+        match self.view.is_leader(node) {
+            Some(true) => Some(Role::Leader),
+            None if self.view.has_leader => None,
+            _ if node >= self.test.layout().voters => Some(Role::Observer),
+            _ => Some(Role::Follower),
+        }
+    }
+
+    fn set_latency(&self, delay: Duration) -> io::Result<()> {
+        self.cluster
+            .network()
+            .set_latency(delay)
+            .map_err(io::Error::other)
+    }
+
+    /// Completes `cost`, unless the reads of this client are served in another role.
+    async fn cost(&self, client: &mut Client, mut cost: ReadCost) -> io::Result<Option<ReadCost>> {
+        self.set_latency(Duration::ZERO)?;
+        for _ in 0..WARM_UP_READS {
+            if self.read(client).await?.is_some() {
+                break;
+            }
+        }
+        if self.role(client.session.server()) != Some(cost.role) {
+            return Ok(None);
+        }
+        // The delayed packets of the previous measurement must not count.
+        time::sleep(2 * DELAY).await;
+        let (placement, cpu_wait) = ((self.view.leaders(), client.session.server()), CpuWait::begin());
+        let (mut times, start, before) = (Vec::new(), Instant::now(), self.counters());
+        for _ in 0..READS {
+            let Some(time) = self.read(client).await? else {
+                return Ok(Some(cost));
+            };
+            times.push(time);
+        }
+        let (counted, seconds) = (self.counted_since(before), start.elapsed().as_secs_f64());
+        let [bytes, syncs] =
+            [0, 1].map(|at| (counted[at] as f64 - self.idle[at] * seconds).max(0.0) / f64::from(READS));
+        self.set_latency(DELAY)?;
+        let mut delayed = Vec::new();
+        while delayed.len() < DELAYED_READS
+            && let Some(time) = self.read(client).await?
+        {
+            delayed.push(time);
+        }
+        let is_overloaded = cpu_wait
+            .and_then(CpuWait::share)
+            .is_some_and(|it| it > CPU_WAIT_MAX);
+        if is_overloaded || placement != (self.view.leaders(), client.session.server()) {
+            return Ok(Some(cost));
+        }
+        cost.bytes = Some(if bytes < BYTES_MIN {
+            0
+        } else {
+            (bytes / 10.0).round() as u64 * 10
+        });
+        // If not even the writes were synced, the data may be on a disk that is not observed.
+        let nodes = self.cluster.network().nodes().len();
+        cost.syncs = (self.cluster.syncs() > 0).then(|| (10.0 * syncs / nodes as f64).round() / 10.0);
+        if delayed.len() == DELAYED_READS {
+            cost.round_trips = round_trips(lower_quartile(times), lower_quartile(delayed));
+        }
+        Ok(Some(cost))
+    }
+
+    /// The latency of a read, if it succeeds.
+    async fn read(&self, client: &mut Client) -> io::Result<Option<Duration>> {
+        let (op, start) = (
+            Op::register(Request {
+                key: self.key,
+                action: Action::Read,
+            }),
+            Instant::now(),
+        );
+        let outcome = client.invoke(&op, None).await?.response.outcome;
+        let time = start.elapsed();
+        time::sleep(TAIL).await;
+        Ok((outcome == Outcome::Ok).then_some(time))
+    }
+
+    fn counters(&self) -> Counters {
+        [self.cluster.network().bytes_between_nodes(), self.cluster.syncs()]
+    }
+
+    fn counted_since(&self, before: Counters) -> Counters {
+        let now = self.counters();
+        [0, 1].map(|at| now[at].saturating_sub(before[at]))
+    }
+}
+
+/// The scheduler only ever adds to a latency.
+fn lower_quartile(mut samples: Vec<Duration>) -> Duration {
+    samples.sort_unstable();
+    samples[samples.len() / 4]
+}
+
+/// The round trips of a read with these latencies, unless something other than the delay has changed them too.
+fn round_trips(plain: Duration, delayed: Duration) -> Option<f64> {
+    let hops = (delayed.as_secs_f64() - plain.as_secs_f64()) / DELAY.as_secs_f64();
+    ((hops - hops.round().abs()).abs() <= HOPS_ERROR_MAX).then(|| hops.round().abs() / 2.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_whole_number_of_delays_gives_round_trips() {
+        let trips = |ms| round_trips(Duration::from_millis(30), Duration::from_millis(ms));
+        assert_eq!(
+            [28, 72, 91, 108].map(trips),
+            [Some(0.0), Some(1.0), Some(1.5), Some(2.0)]
+        );
+        assert_eq!([10, 60].map(trips), [None, None]);
+    }
+}
