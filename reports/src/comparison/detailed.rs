@@ -44,6 +44,12 @@ pub struct RowDetails {
     pub anomaly: Option<String>,
     /// Whether a client read at another node than before. If not, a session model held only per connection.
     pub clients_moved: bool,
+    /// Whether the claim assumes that the drift of the clocks is bounded.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub trusts_clocks: bool,
+    /// Whether one of its runs overloaded the host, so that its latencies and its availability are unreliable.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub overloaded: bool,
 }
 
 /// Earlier versions did not record whether clients moved. Their results are shown without the qualifier.
@@ -52,6 +58,8 @@ impl Default for RowDetails {
         Self {
             anomaly: None,
             clients_moved: true,
+            trusts_clocks: false,
+            overloaded: false,
         }
     }
 }

@@ -1,17 +1,21 @@
-//! The sentences that say how the read modes differ in the scenarios, and what each guarantee costs.
+//! The sentences that say how the read modes differ in the scenarios.
 
 use splitbrain_checker::consistency::Consistency;
 
 use super::detailed::DetailedComparison;
-use super::matrix::model_held;
+use super::isolation::Minority;
 use super::overall::Mode;
 use super::scenarios::{Outcome, Scenario};
-use super::summary::{Sentence, list, median, names, range};
+use super::summary::{Sentence, names};
+
+/// The scenarios whose conditions random faults rarely produce.
+const OF_DEPOSED_LEADERS: [&str; 3] = ["idle-leader", "paused-leader", "stalled-clock"];
 
 /// The kinds of behavior, from the strongest guarantee to the weakest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Behavior {
     Linearizable,
+    PartlyTested,
     NoAnomaly,
     NeedsClocks,
     RarelyStale,
@@ -25,10 +29,11 @@ impl Behavior {
     fn lead(self) -> &'static str {
         match self {
             Self::Linearizable => "Linearizable in every test:",
+            Self::PartlyTested => "Linearizable where tested:",
             Self::NoAnomaly => "No anomaly observed:",
             Self::NeedsClocks => "Linearizable only while clock drift is bounded:",
             Self::RarelyStale => "Linearizable under random faults, but not always:",
-            Self::KeepsSessions => "Stale, but no client went back in time when it changed servers:",
+            Self::KeepsSessions => "Stale, but no client went back in time:",
             Self::Stale => "Stale:",
             Self::GoesBack => "Stale, and clients went back in time:",
             Self::Other => "Anomalies other than stale reads, which the claim allows:",
@@ -38,7 +43,7 @@ impl Behavior {
 
 /// One sentence for each group of read modes that behaved alike. The claims of all `modes` held.
 pub(super) fn sentences(comparison: &DetailedComparison, modes: &[&Mode<'_>]) -> Vec<Sentence> {
-    let mut groups: Vec<((Behavior, String), Vec<&Mode<'_>>)> = Vec::new();
+    let mut groups: Vec<(Behavior, Vec<&Mode<'_>>)> = Vec::new();
     for mode in modes {
         let behavior = behavior(comparison, mode);
         match groups.iter_mut().find(|(known, _)| *known == behavior) {
@@ -46,31 +51,54 @@ pub(super) fn sentences(comparison: &DetailedComparison, modes: &[&Mode<'_>]) ->
             None => groups.push((behavior, vec![mode])),
         }
     }
-    groups.sort_by_key(|((behavior, _), _)| *behavior);
-    let sentence = |((behavior, detail), members): ((Behavior, String), Vec<&Mode<'_>>)| Sentence {
+    groups.sort_by_key(|(behavior, _)| *behavior);
+    let sentence = |(behavior, members): (Behavior, Vec<&Mode<'_>>)| Sentence {
         lead: behavior.lead(),
-        text: format!("{}.{detail}{}", names(&members), cost(&members)),
+        text: format!("{}.", names(&members)),
     };
-    groups.into_iter().map(sentence).collect()
+    groups
+        .into_iter()
+        .map(sentence)
+        .chain(in_a_minority(modes))
+        .collect()
 }
 
-/// How a read mode behaved, and a sentence with the particulars, which may be empty.
-fn behavior(comparison: &DetailedComparison, mode: &Mode<'_>) -> (Behavior, String) {
+/// Whether the staleness of the weaker modes is bounded in a long partition.
+fn in_a_minority(modes: &[&Mode<'_>]) -> Vec<Sentence> {
+    let stale = |wanted: fn(Minority) -> bool| {
+        let is_weak = |mode: &&Mode<'_>| mode.claim != Consistency::Linearizable.name();
+        Vec::from_iter(
+            modes
+                .iter()
+                .copied()
+                .filter(is_weak)
+                .filter(|mode| mode.minority().is_some_and(wanted)),
+        )
+    };
+    [
+        ("Bounded staleness:", stale(|it| matches!(it, Minority::Stops(_)))),
+        ("Unbounded staleness:", stale(|it| it == Minority::Unbounded)),
+    ]
+    .into_iter()
+    .filter(|(_, modes)| !modes.is_empty())
+    .map(|(lead, modes)| Sentence {
+        lead,
+        text: format!("{}.", names(&modes)),
+    })
+    .collect()
+}
+
+/// How a read mode behaved.
+fn behavior(comparison: &DetailedComparison, mode: &Mode<'_>) -> Behavior {
     let anomalies: Vec<_> = comparison
         .cells(mode.contestant, mode.read_mode)
         .filter(|(_, cell)| cell.refuted.is_some())
         .collect();
-    let titles = anomalies
-        .iter()
-        .map(|(scenario, _)| scenario.title.to_lowercase());
-    let noun = if anomalies.len() == 1 {
-        "scenario"
-    } else {
-        "scenarios"
-    };
-    let stale_in = format!(" Stale in the {} {noun}.", list(&titles.collect::<Vec<_>>()));
+
     // Otherwise a mode that is stale on any lagging node, and was merely lucky under the random faults, would count as rarely stale.
-    let is_rare = anomalies.iter().all(|(_, cell)| !cell.clients_moved)
+    let is_rare = anomalies
+        .iter()
+        .all(|(scenario, _)| OF_DEPOSED_LEADERS.contains(&&*scenario.name))
         && comparison
             .cells(mode.contestant, mode.read_mode)
             .any(|(scenario, cell)| {
@@ -78,45 +106,34 @@ fn behavior(comparison: &DetailedComparison, mode: &Mode<'_>) -> (Behavior, Stri
                     && cell.model.as_deref() == Some(Consistency::Linearizable.name())
             });
     let is_assumption_broken = |(_, cell): &(_, &super::Cell)| cell.outcome == Outcome::AssumptionBroken;
-    let mut backward = anomalies.iter().filter(|(_, cell)| cell.goes_back()).peekable();
+    let goes_back = anomalies.iter().any(|(_, cell)| cell.goes_back());
     let held = mode
         .held
         .as_deref()
         .and_then(|name| name.parse::<Consistency>().ok());
+    let claim = mode.claim.parse::<Consistency>().ok();
+    let has_sessions = |model: Option<Consistency>| model.is_some_and(|it| it.implies(Consistency::Session));
     if anomalies.is_empty() {
-        let behavior = match mode.is_linearizable() {
-            true => Behavior::Linearizable,
-            false => Behavior::NoAnomaly,
-        };
-        (behavior, String::new())
-    } else if backward.peek().is_none() && !anomalies.iter().all(|(_, cell)| cell.is_stale()) {
-        (Behavior::Other, String::new())
+        // A weaker claim that no test refuted may only have been lucky.
+        match (
+            mode.is_linearizable() && claim == Some(Consistency::Linearizable),
+            mode.is_fully_tested,
+        ) {
+            (true, true) => Behavior::Linearizable,
+            (true, false) => Behavior::PartlyTested,
+            (false, _) => Behavior::NoAnomaly,
+        }
+    } else if !goes_back && !anomalies.iter().all(|(_, cell)| cell.is_stale()) {
+        Behavior::Other
     } else if mode.is_linearizable() && anomalies.iter().all(is_assumption_broken) {
-        (Behavior::NeedsClocks, stale_in)
-    } else if backward.peek().is_some() {
-        let detail = match backward.any(|(_, cell)| cell.clients_moved) {
-            true => " A client that changes servers can see less than it saw or wrote before.",
-            false => "",
-        };
-        (Behavior::GoesBack, detail.to_owned())
+        Behavior::NeedsClocks
+    } else if goes_back {
+        Behavior::GoesBack
     } else if is_rare {
-        let held = mode
-            .held
-            .as_deref()
-            .map(|model| model_held(model, mode.clients_moved));
-        let held = held.map_or_else(String::new, |held| format!(" Always held: {held}."));
-        (Behavior::RarelyStale, stale_in + &held)
-    } else if held.is_some_and(|held| held.implies(Consistency::Session)) && mode.clients_moved {
-        (Behavior::KeepsSessions, String::new())
+        Behavior::RarelyStale
+    } else if has_sessions(held) && has_sessions(claim) && mode.clients_moved {
+        Behavior::KeepsSessions
     } else {
-        (Behavior::Stale, String::new())
+        Behavior::Stale
     }
-}
-
-/// The latency of these read modes and their availability in a minority partition, as far as they were measured.
-fn cost(modes: &[&Mode<'_>]) -> String {
-    let latency = median(modes.iter().copied()).map(|median| format!(" Median read: {median}."));
-    let available = range(modes.iter().map(|mode| mode.without_quorum));
-    let available = available.map(|share| format!(" Available in a minority: {share}."));
-    latency.into_iter().chain(available).collect()
 }

@@ -51,10 +51,7 @@ pub(super) fn cells<'a>(
 impl<'a> CellView<'a> {
     fn new(scenario: &'a str, cell: &'a Cell, id: String) -> Self {
         let held = (cell.model.as_deref()).map(|model| model_held(model, cell.clients_moved));
-        let anomaly = cell
-            .anomaly
-            .as_deref()
-            .map_or_else(|| "anomaly".to_owned(), anomaly_in_words);
+        let anomaly = cell.anomaly_in_words();
         let (class, text, detail) = match cell.outcome {
             Outcome::Held => (
                 "held",
@@ -99,11 +96,21 @@ impl Cell {
         self.anomaly.as_deref()?.parse().ok()
     }
 
+    /// The name of its anomaly, in the terminal and in the report.
+    #[must_use]
+    pub fn anomaly_in_words(&self) -> String {
+        match self.anomaly.as_deref() {
+            _ if self.goes_back() => "back in time".to_owned(),
+            _ if self.is_stale() => "stale read".to_owned(),
+            name => name.unwrap_or("anomaly").replace('-', " "),
+        }
+    }
+
     /// Whether its anomaly is that one client saw less than it had seen or written before.
     #[must_use]
     pub fn goes_back(&self) -> bool {
         match self.class() {
-            // Against linearizability, the two reads may be those of different clients.
+            // Earlier releases also used this name for the reads of different clients.
             Some(AnomalyClass::NonMonotonicReads) => self.refuted.as_deref().is_some_and(is_session_model),
             Some(AnomalyClass::OwnWriteUnseen | AnomalyClass::SessionOrderViolation) => true,
             _ => false,
@@ -137,11 +144,6 @@ pub fn model_held(model: &str, clients_moved: bool) -> String {
         true => format!("{model} per connection"),
         false => model.to_owned(),
     }
-}
-
-/// `non-monotonic reads` for `non-monotonic-reads`.
-fn anomaly_in_words(name: &str) -> String {
-    name.replace('-', " ").replace("non ", "non-")
 }
 
 #[cfg(test)]

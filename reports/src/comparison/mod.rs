@@ -3,6 +3,7 @@
 mod cap;
 mod detailed;
 mod findings;
+mod isolation;
 mod matrix;
 mod overall;
 mod page;
@@ -11,7 +12,9 @@ mod scenarios;
 mod summary;
 
 pub use detailed::{DetailedComparison, RowDetails};
+pub use isolation::{Isolation, Minority};
 pub use matrix::model_held;
+pub use overall::{Mode, modes};
 pub use page::{comparison_page, detailed_comparison_page};
 pub use results::{
     AroundCut, Availability, Comparison, Contestant, Example, Row, Run, SLOT_MS, SLOTS_MIN, Setting, Slots,

@@ -2,19 +2,35 @@
 
 use splitbrain_checker::consistency::Consistency;
 
-use super::detailed::DetailedComparison;
-use super::results::{Row, Slots};
+use super::detailed::{DetailedComparison, RowDetails};
+use super::isolation::{Isolation, Minority};
+use super::results::{Row, SLOTS_MIN, Slots};
+use super::scenarios::Outcome;
+use crate::read_cost::ReadCost;
 use crate::results::ClaimVerdict;
 
 /// One read mode of one contestant, whatever the cluster.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Mode<'a> {
-    pub(super) contestant: &'a str,
-    pub(super) read_mode: &'a str,
-    pub(super) claim: &'a str,
+pub struct Mode<'a> {
+    /// The label of its system.
+    pub contestant: &'a str,
+    /// Its name.
+    pub read_mode: &'a str,
+    /// The model that it claims.
+    pub claim: &'a str,
+    /// Whether that claim assumes that the drift of the clocks is bounded.
+    pub trusts_clocks: bool,
+    /// What a read costs in each role.
+    pub costs: &'a [ReadCost],
+    pub(crate) isolations: &'a [Isolation],
+    /// Whether the host was overloaded during its long partition, and under its random faults.
+    is_partition_overloaded: bool,
+    pub(super) is_overloaded: bool,
+    /// Whether every selected scenario tested it.
+    pub(super) is_fully_tested: bool,
     pub(super) promise: &'a str,
     /// The worst of all clusters.
-    pub(super) verdict: ClaimVerdict,
+    pub verdict: ClaimVerdict,
     /// The strongest model that held in all of them.
     pub(super) held: Option<String>,
     pub(super) clients_moved: bool,
@@ -28,14 +44,25 @@ pub(super) struct Mode<'a> {
 }
 
 impl<'a> Mode<'a> {
-    fn new(row: &'a Row, clients_moved: bool) -> Self {
+    fn new(comparison: &'a DetailedComparison, row: &'a Row, details: &RowDetails) -> Self {
         let median = row.read_latency_ms.p50;
+        let cells = comparison.scenarios.iter().flat_map(|it| &it.cells);
+        let mut cells = cells.filter(|it| it.contestant == row.contestant && it.read_mode == row.read_mode);
+        let isolated = cells.clone().find(|it| !it.isolations.is_empty());
         Self {
+            trusts_clocks: details.trusts_clocks,
+            costs: cells.find(|it| !it.costs.is_empty()).map_or(&[], |it| &it.costs),
+            isolations: isolated.map_or(&[], |it| &it.isolations),
+            is_partition_overloaded: isolated.is_some_and(|it| it.overloaded),
+            is_overloaded: details.overloaded,
+            is_fully_tested: comparison
+                .cells(&row.contestant, &row.read_mode)
+                .all(|(_, cell)| cell.outcome != Outcome::NotTested),
             contestant: &row.contestant,
             read_mode: &row.read_mode,
             claim: &row.claim,
             promise: &row.promise,
-            clients_moved,
+            clients_moved: details.clients_moved,
             verdict: row.verdict,
             held: row.strongest_model.clone(),
             reads: row.ok_reads(),
@@ -54,7 +81,32 @@ impl<'a> Mode<'a> {
         self.held.as_deref() == Some(Consistency::Linearizable.name())
     }
 
+    pub(super) fn minority(&self) -> Option<Minority> {
+        Minority::of(self.isolations)
+    }
+
+    /// For how long an isolated node serves it, in a word; none without a long partition.
+    #[must_use]
+    pub fn serves_alone(&self) -> Option<String> {
+        Some(self.minority()?.duration(self.is_partition_overloaded))
+    }
+
+    /// Its availability in a minority: late in the long partition, or else under the random faults if they measured enough.
+    pub(super) fn availability(&self) -> Option<Slots> {
+        let steady = self.isolations.iter().map(|it| it.steady).reduce(|a, b| a + b);
+        steady.or(Some(self.without_quorum).filter(|it| it.total >= SLOTS_MIN && !self.is_overloaded))
+    }
+
+    /// One of the [figures](ReadCost::figures) of its costs: `1/2` at the leader and at a follower, or one for all roles.
+    #[must_use]
+    pub fn cost(&self, figure: usize) -> Option<String> {
+        let mut figures = Vec::from_iter(self.costs.iter().map(|it| it.figures()[figure].clone()));
+        figures.dedup();
+        (!figures.is_empty()).then(|| figures.join("/"))
+    }
+
     fn add(&mut self, other: Self) {
+        self.is_overloaded |= other.is_overloaded;
         self.verdict = worse(self.verdict, other.verdict);
         self.held = both(self.held.take(), other.held);
         self.clients_moved |= other.clients_moved;
@@ -68,11 +120,12 @@ impl<'a> Mode<'a> {
 }
 
 /// The read modes in the order in which they first appear.
-pub(super) fn modes(comparison: &DetailedComparison) -> Vec<Mode<'_>> {
+#[must_use]
+pub fn modes(comparison: &DetailedComparison) -> Vec<Mode<'_>> {
     let mut modes: Vec<Mode<'_>> = Vec::new();
     for setting in &comparison.settings {
         for row in &setting.rows {
-            let mode = Mode::new(row, comparison.details(setting, row).clients_moved);
+            let mode = Mode::new(comparison, row, &comparison.details(setting, row));
             let is_same = |known: &&mut Mode<'_>| {
                 (known.contestant, known.read_mode) == (mode.contestant, mode.read_mode)
             };

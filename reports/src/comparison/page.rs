@@ -6,13 +6,14 @@ use splitbrain_checker::consistency::Consistency;
 use super::cap::Cap;
 use super::detailed::DetailedComparison;
 use super::matrix::model_held;
+use super::overall::modes;
 use super::results::{Availability, Comparison, Example, Row, Run, Setting, Slots, Updates};
 use super::summary::Summary;
 use crate::assets;
 use crate::counterexample::{self, Shows};
 use crate::format::{count, duration_ms, plural, quantity};
 use crate::page::{Badge, Fact, PlotView, claim_badge, href, latency, verdict_badge};
-use crate::plots::comparison_plots;
+use crate::plots::{comparison_plots, isolation_plots};
 use crate::report::Span;
 use crate::results::ClaimVerdict;
 
@@ -35,6 +36,10 @@ pub fn detailed_comparison_page(comparison: &DetailedComparison) -> String {
         verdict: verdict_badge(comparison.verdict),
         title: title(comparison),
         cap: Cap::new(&summary),
+        isolation_plots: isolation_plots(&modes(comparison))
+            .into_iter()
+            .map(PlotView::new)
+            .collect(),
         summary,
         facts: facts(comparison),
         settings: comparison
@@ -63,6 +68,7 @@ struct Page<'a> {
     title: String,
     summary: Summary<'a>,
     cap: Option<Cap>,
+    isolation_plots: Vec<PlotView>,
     facts: Vec<Fact>,
     settings: Vec<SettingView<'a>>,
     untested: Vec<String>,
@@ -135,6 +141,7 @@ struct SettingView<'a> {
     tells_staleness: bool,
     rows: Vec<RowView<'a>>,
     has_examples: bool,
+    is_overloaded: bool,
     updates: Vec<UpdatesRow<'a>>,
     plots: Vec<PlotView>,
 }
@@ -147,6 +154,10 @@ impl<'a> SettingView<'a> {
             id: format!("shape-{}", number + 1),
             heading: setting.describe(),
             tells_staleness: setting.tells_staleness(),
+            is_overloaded: setting
+                .rows
+                .iter()
+                .any(|row| comparison.details(setting, row).overloaded),
             has_examples: rows.iter().any(|row| !row.examples.is_empty()),
             rows,
             updates: setting.updates.iter().map(UpdatesRow::new).collect(),

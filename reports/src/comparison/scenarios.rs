@@ -3,8 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::detailed::DetailedComparison;
+use super::isolation::Isolation;
 use super::results::{Example, Run};
 use super::summary::list;
+use crate::read_cost::ReadCost;
 
 /// One column of the matrix.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -25,6 +27,8 @@ pub struct Scenario {
 impl Scenario {
     /// The name of the column that summarizes the runs under the shared random faults. It has no runs of its own.
     pub const RANDOM: &str = "random";
+    /// The name of the scenario that only measures the cost of reads. It is no column of the matrix.
+    pub const READ_COST: &str = "read-cost";
 
     /// A scenario without runs.
     #[must_use]
@@ -40,13 +44,18 @@ impl Scenario {
 }
 
 impl DetailedComparison {
-    /// The cell of a read mode in each scenario.
+    /// The scenarios that inject faults.
+    pub fn columns(&self) -> impl Iterator<Item = &Scenario> {
+        self.scenarios.iter().filter(|it| it.name != Scenario::READ_COST)
+    }
+
+    /// The cell of a read mode in each of the [columns](Self::columns).
     pub fn cells<'a, 'b>(
         &'a self,
         contestant: &'b str,
         read_mode: &'b str,
     ) -> impl Iterator<Item = (&'a Scenario, &'a Cell)> {
-        self.scenarios.iter().filter_map(move |scenario| {
+        self.columns().filter_map(move |scenario| {
             let is_of_mode = |cell: &&Cell| cell.contestant == contestant && cell.read_mode == read_mode;
             Some((scenario, scenario.cells.iter().find(is_of_mode)?))
         })
@@ -112,6 +121,15 @@ pub struct Cell {
     pub reason: String,
     /// The counterexample to the refuted model.
     pub example: Option<Example>,
+    /// In the long partition, what each isolated node served.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub isolations: Vec<Isolation>,
+    /// In the scenario that measures it, the cost of a read in each role.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub costs: Vec<ReadCost>,
+    /// Whether its run overloaded the host, so that its times are unreliable.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overloaded: bool,
 }
 
 impl Cell {
@@ -128,6 +146,9 @@ impl Cell {
             anomaly: None,
             reason: reason.to_owned(),
             example: None,
+            isolations: Vec::new(),
+            costs: Vec::new(),
+            overloaded: false,
         }
     }
 }

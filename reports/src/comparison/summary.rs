@@ -32,12 +32,23 @@ pub(super) struct Line<'a> {
     pub(super) held: String,
     pub(super) oldest: String,
     pub(super) median: String,
+    /// The round trips, bytes and syncs of a read.
+    pub(super) cost: [String; 3],
+    pub(super) serves_alone: String,
     pub(super) cut_off: String,
     /// Its row of the matrix.
     pub(super) cells: Vec<CellView<'a>>,
 }
 
 impl<'a> Summary<'a> {
+    pub(super) fn has_costs(&self) -> bool {
+        self.lines.iter().any(|it| !it.mode.costs.is_empty())
+    }
+
+    pub(super) fn has_isolations(&self) -> bool {
+        self.lines.iter().any(|it| !it.mode.isolations.is_empty())
+    }
+
     pub(super) fn new(comparison: &'a DetailedComparison) -> Self {
         let modes = modes(comparison);
         Self {
@@ -68,11 +79,17 @@ impl<'a> Line<'a> {
                 (_, 0) => "none".into(),
                 _ => format!("up to {}", whole(&duration_ms(mode.oldest_ms))),
             },
-            median: median([&mode].into_iter()).unwrap_or_else(|| "–".into()),
-            cut_off: match mode.without_quorum.total {
-                0 => "–".into(),
-                1..SLOTS_MIN => "not enough data".into(),
-                _ => whole_percent(mode.without_quorum),
+            median: match mode.is_overloaded {
+                true => "withheld".into(),
+                false => median([&mode].into_iter()).unwrap_or_else(|| "–".into()),
+            },
+            cost: [0, 1, 2].map(|figure| mode.cost(figure).unwrap_or_else(|| "–".into())),
+            serves_alone: mode.serves_alone().unwrap_or_else(|| "–".into()),
+            cut_off: match mode.availability() {
+                Some(slots) => whole_percent(slots),
+                None if mode.without_quorum.total == 0 => "–".into(),
+                None if mode.is_overloaded => "withheld".into(),
+                None => "not enough data".into(),
             },
             mode,
             cells,
@@ -193,15 +210,21 @@ pub(super) fn list(items: &[String]) -> String {
     }
 }
 
-/// The median latencies of these read modes; none where there was no read.
-pub(super) fn median<'a>(modes: impl Iterator<Item = &'a Mode<'a>>) -> Option<String> {
-    let medians = modes.filter(|mode| mode.reads > 0).map(|mode| mode.median_ms);
+/// The median latencies of these read modes; none if there was no read, or if the host was overloaded.
+fn median<'a>(modes: impl Iterator<Item = &'a Mode<'a>>) -> Option<String> {
+    let medians = modes
+        .map(|mode| (!mode.is_overloaded).then_some((mode.reads, mode.median_ms)))
+        .collect::<Option<Vec<_>>>()?;
+    let medians = medians
+        .into_iter()
+        .filter(|(reads, _)| *reads > 0)
+        .map(|(_, ms)| ms);
     let (least, most) = medians.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))?;
     Some(between(&duration_ms(least), &duration_ms(most)))
 }
 
 /// The shares of time, from the least to the greatest; none where there is too little to tell by.
-pub(super) fn range(slots: impl Iterator<Item = Slots>) -> Option<String> {
+fn range(slots: impl Iterator<Item = Slots>) -> Option<String> {
     let mut told: Vec<Slots> = slots.filter(|slots| slots.total >= SLOTS_MIN).collect();
     told.sort_by(|a, b| a.share().partial_cmp(&b.share()).expect("shares are numbers"));
     Some(between(

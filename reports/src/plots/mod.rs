@@ -15,6 +15,7 @@ mod theme;
 mod thin;
 
 pub(crate) use campaign::plots as campaign_plots;
+pub(crate) use compare::isolation::plots as isolation_plots;
 pub(crate) use compare::plots as comparison_plots;
 pub(crate) use theme::for_page;
 

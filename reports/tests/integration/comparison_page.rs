@@ -299,7 +299,7 @@ fn the_matrix_leads_and_links_each_anomaly_to_its_counterexample() {
     let comparison = with_scenario(Outcome::AssumptionBroken, "Stalled clock");
     let page = detailed_comparison_page(&comparison);
     assert!(page.find("<table class=\"matrix\">") < page.find("<ul class=\"sentences\">"));
-    for (row, anomaly) in [(1, "stale read"), (2, "non-monotonic reads")] {
+    for (row, anomaly) in [(1, "stale read"), (2, "back in time")] {
         assert!(page.contains(&format!("<a href=\"#counterexample-{row}-1\">{anomaly}</a>")));
         assert!(page.contains(&format!("<div id=\"counterexample-{row}-1\"")));
     }
@@ -307,11 +307,37 @@ fn the_matrix_leads_and_links_each_anomaly_to_its_counterexample() {
     assert_eq!(
         sentences(&page)[..2],
         [
-            "Linearizable only while clock drift is bounded: raft (read-index). Stale in the stalled clock scenario. \
-             Median read: 2.1 ms. Available in a minority: 0 %.",
-            "Stale, and clients went back in time: raft (follower-local). A client that changes servers can see less \
-             than it saw or wrote before. Median read: 300 µs. Available in a minority: 100 %.",
+            "Linearizable only while clock drift is bounded: raft (read-index).",
+            "Stale, and clients went back in time: raft (follower-local).",
         ]
+    );
+}
+
+#[test]
+fn an_overloaded_host_and_an_untested_cell_weaken_the_conclusions() {
+    let mut overloaded = RowDetails::default();
+    overloaded.overloaded = true;
+    let scenarios = with_scenario(Outcome::NotTested, "Stalled clock").scenarios;
+    let page = detailed_comparison_page(&DetailedComparison::new(
+        comparison(),
+        scenarios,
+        vec![overloaded; 2],
+    ));
+    assert_eq!(
+        sentences(&page)[0],
+        "Linearizable where tested: raft (read-index)."
+    );
+    assert!(page.contains("The host was overloaded.") && page.contains("Withheld, because"));
+    let summary = page
+        .split("<table class=\"summary\">")
+        .nth(1)
+        .unwrap()
+        .split("</table>")
+        .next()
+        .unwrap();
+    assert!(
+        summary.contains("withheld") && !summary.contains("2.1"),
+        "{summary}"
     );
 }
 
@@ -422,7 +448,7 @@ fn the_cap_chart_tells_what_held_what_broke_and_what_is_not_known() {
         "claimed linearizable, 2.1 ms",
         "300 µs, 5 % stale",
         "neither session nor monotonic-per-node is stronger than the other",
-        "Omitted because their nodes received too few requests while partitioned: raft (lease).",
+        "Omitted because their nodes received too few requests while partitioned, or the host was overloaded: raft (lease).",
     ] {
         assert!(chart.contains(text), "{text}: {chart}");
     }

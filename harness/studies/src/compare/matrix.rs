@@ -1,28 +1,37 @@
 //! The matrix of read modes by scenarios, in the terminal.
 
+use std::collections::BTreeSet;
+
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_reports::comparison::{Cell, DetailedComparison, Outcome, findings};
+use splitbrain_reports::comparison::{Cell, DetailedComparison, Outcome, Scenario};
 use splitbrain_reports::results::ClaimVerdict;
 
-use crate::output::{Table, claim_glyph, paragraph, wrap};
+use crate::output::{Table, claim_glyph, wrap};
 
 const LINEARIZABLE: (&str, &str) = ("lin", "linearizable");
 const WEAKER: (&str, &str) = ("weaker", "only a weaker model is known to hold");
-const STALE: (&str, &str) = ("stale", "stale reads");
-const BACK: (&str, &str) = ("back", "a client went back in time");
-const OTHER: (&str, &str) = ("other", "another anomaly");
+const STALE: (&str, &str) = ("stale", "stale read");
+const BACK: (&str, &str) = ("back", "back in time");
+/// The legend names these anomalies.
+const OTHER: (&str, &str) = ("other", "");
 const NOT_TESTED: (&str, &str) = ("–", "not tested");
-const EXCUSED: (&str, &str) = ("*", "the scenario breaks an assumption of the claim");
+const EXCUSED: (&str, &str) = ("*", "outside its assumption");
 const VIOLATED: (&str, &str) = ("✗", "violates the claim");
 
-/// The matrix, its legend and the findings; empty if the comparison has no scenarios.
+/// The matrix and its legend; empty if no scenario injected faults.
 pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
-    let Some(first) = comparison.scenarios.first() else {
+    // The overview has the result of the long partition, and the line has no room for it.
+    let is_shown = |it: &&Scenario| {
+        it.name != super::Scenario::LongPartition.name()
+            || it.cells.iter().any(|cell| cell.outcome == Outcome::Violation)
+    };
+    let columns = Vec::from_iter(comparison.columns().filter(is_shown));
+    let Some(first) = columns.first() else {
         return String::new();
     };
     // The first word of each name suffices, and six columns then fit 80 characters.
     let heading = |table: Table, name: &str| table.text(name.split('-').next().unwrap_or(name));
-    let names = comparison.scenarios.iter().map(|scenario| scenario.name.as_str());
+    let names = columns.iter().map(|scenario| scenario.name.as_str());
     let mut table = names.fold(Table::new().text("read mode"), heading);
     let mut used = Vec::new();
     for Cell {
@@ -32,7 +41,10 @@ pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
     } in &first.cells
     {
         let mut row = vec![format!("{contestant}/{read_mode}")];
-        for (_, cell) in comparison.cells(contestant, read_mode) {
+        for (_, cell) in comparison
+            .cells(contestant, read_mode)
+            .filter(|(it, _)| is_shown(it))
+        {
             let word = word(cell);
             let (text, mark) = match cell.outcome {
                 Outcome::Violation => (claim_glyph(ClaimVerdict::Invalid) + word.0, Some(VIOLATED)),
@@ -55,25 +67,16 @@ pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
         VIOLATED,
     ];
     let legend = legend.iter().filter(|entry| used.contains(entry));
-    let legend: Vec<String> = legend
-        .map(|(word, meaning)| format!("{word}: {meaning}"))
-        .collect();
-    let titles = comparison
-        .scenarios
+    let others = columns
         .iter()
-        .map(|scenario| scenario.title.to_lowercase());
-    let legend = format!(
-        "Columns: {}. Cells: {}.",
-        titles.collect::<Vec<_>>().join(", "),
-        legend.join("; ")
-    );
-    let untested = comparison
-        .untested()
-        .into_iter()
-        .map(|sentence| format!("Not tested: {sentence}"));
-    let sentences = findings(comparison).into_iter().chain(untested);
-    let sentences: String = sentences.map(|sentence| paragraph(&sentence, 0, width)).collect();
-    format!("\n{}{}\n\n{sentences}", table.render(width), wrap(&legend, width))
+        .flat_map(|it| &it.cells)
+        .filter(|cell| word(cell) == OTHER);
+    let others = Vec::from_iter(BTreeSet::from_iter(others.map(Cell::anomaly_in_words))).join(", ");
+    let explain =
+        |entry: &(&str, &str)| format!("{}: {}", entry.0, if *entry == OTHER { &others } else { entry.1 });
+    let legend = Vec::from_iter(legend.map(explain));
+    let legend = legend.join("; ");
+    format!("\n{}{}\n", table.render(width), wrap(&legend, width))
 }
 
 /// The word of a cell, and its meaning.

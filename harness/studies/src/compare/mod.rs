@@ -12,8 +12,10 @@ mod available;
 mod child_run;
 mod contestants;
 mod example;
+mod headline;
 mod matrix;
 mod options;
+mod overview;
 mod pacing;
 mod plan;
 mod pool;
@@ -33,6 +35,7 @@ use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 
 use self::child_run::{Assessments, ChildRun};
 use self::contestants::Entrant;
+use self::headline::verdict;
 use self::plan::{Plan, PlannedRun, Shape};
 use self::pool::Pool;
 use self::scenarios::{Column, Selection, Subject};
@@ -158,6 +161,8 @@ struct Field<'a> {
     pools: Vec<Vec<Pool>>,
     /// By entrant: the median failover time of each run, in milliseconds.
     failovers_ms: Vec<Vec<f64>>,
+    /// By entrant: the longest time from the start of a cluster to its first response.
+    start_ups: Vec<Duration>,
     runs: Vec<Run>,
     notes: Vec<String>,
     assessments: Assessments,
@@ -178,6 +183,7 @@ impl<'a> Field<'a> {
             folder,
             pools: plan.shapes.iter().map(pools).collect(),
             failovers_ms: vec![Vec::new(); plan.entrants.len()],
+            start_ups: vec![Duration::ZERO; plan.entrants.len()],
             runs: Vec::new(),
             notes: Vec::new(),
             assessments: Assessments::new(),
@@ -217,6 +223,8 @@ impl<'a> Field<'a> {
         let report = run.report.clone().unwrap_or_default();
         let pool = &mut self.pools[planned.shape][planned.entrant];
         self.failovers_ms[planned.entrant].extend(results.failover_ms);
+        let start_up = &mut self.start_ups[planned.entrant];
+        *start_up = Duration::from_millis(results.first_ok_ms.unwrap_or_default() as u64).max(*start_up);
         // A run whose failover was slower than planned for has replaced some of its faults.
         let added = Test::read(&left.test_json())
             .and_then(|test| pool.add(&test, usize::from(voters), &left, results, &report));
@@ -264,6 +272,7 @@ impl<'a> Field<'a> {
                 entrant,
                 modes: entrant.modes_in(observers),
                 base: runs.min_by_key(|run| run.test.nodes.len())?,
+                start_up: self.start_ups[index],
                 failover: failover_ms.map(|ms| Duration::from_secs_f64(ms / 1e3)),
             })
         };
@@ -289,11 +298,17 @@ impl<'a> Field<'a> {
                 rows: Vec::new(),
                 updates: Vec::new(),
             };
-            for pool in of_shape {
+            for (pool, entrant) in of_shape.iter().zip(&plan.entrants) {
                 if !columns.is_empty() {
                     of_shared_faults.extend(pool.rows(&[])?);
                 }
-                let (rows, of_rows): (Vec<_>, Vec<_>) = pool.rows(&columns)?.into_iter().unzip();
+                let (rows, mut of_rows): (Vec<_>, Vec<_>) = pool.rows(&columns)?.into_iter().unzip();
+                let modes = entrant.modes_in(shape.observers);
+                for (row, details) in rows.iter().zip(&mut of_rows) {
+                    details.trusts_clocks = modes
+                        .iter()
+                        .any(|it| it.name == row.read_mode && it.trusts_clocks);
+                }
                 if !rows.is_empty() {
                     setting.rows.extend(rows);
                     details.extend(of_rows);
@@ -307,7 +322,13 @@ impl<'a> Field<'a> {
             .iter()
             .map(|run| run.test.schedule.events.len() as u64)
             .sum();
-        let (verdict, reason) = verdict(&runs, &columns, plan.runs.len(), faults_scheduled);
+        let (verdict, reason) = verdict(&runs, &columns, plan.runs.len());
+        let overloaded = pools
+            .iter()
+            .flatten()
+            .map(|it| it.overloaded)
+            .chain(columns.iter().map(|it| it.overloaded))
+            .sum();
         let base = Comparison {
             verdict,
             reason,
@@ -327,6 +348,8 @@ impl<'a> Field<'a> {
         let scenarios = scenarios::matrix(&of_shared_faults, faults_scheduled > 0, columns);
         let mut comparison = DetailedComparison::new(base, scenarios, details);
         comparison.assessments = assessments;
+        let qualifications = headline::qualifications(&comparison, overloaded);
+        comparison.reason += &qualifications;
         Ok(comparison)
     }
 }
@@ -366,58 +389,4 @@ fn configuration(plan: &Plan) -> Vec<(String, String)> {
         .chain([("client threads".to_owned(), threads)])
         .chain(shared.filter(|(name, _)| !of_one_run.contains(&name.as_str())))
         .collect()
-}
-
-/// The worst verdict of all runs, which is unknown at best where some were never begun.
-fn verdict(runs: &[Run], columns: &[Column], planned: usize, faults: u64) -> (RunVerdict, String) {
-    let all = || {
-        runs.iter()
-            .chain(columns.iter().flat_map(|column| &column.counted))
-    };
-    let worst = all().max_by_key(|run| run.verdict);
-    match worst {
-        Some(run) if run.verdict > RunVerdict::Pass => {
-            let alike = all().filter(|other| other.verdict == run.verdict).count();
-            let more = match alike {
-                1 => String::new(),
-                n => format!(
-                    " ({} had the same verdict)",
-                    output::plural(n as u64 - 1, "more run")
-                ),
-            };
-            let Run {
-                contestant,
-                seed,
-                reason,
-                ..
-            } = run;
-            let shape = run.describe_shape();
-            let text = format!("{contestant}, {shape}, seed {seed}: {reason}{more}");
-            (run.verdict, text)
-        }
-        _ if runs.len() < planned => {
-            let text = format!(
-                "the comparison was interrupted after {} of {planned} runs",
-                runs.len()
-            );
-            (RunVerdict::Unknown, text)
-        }
-        _ if columns.iter().any(|column| column.is_interrupted) => (
-            RunVerdict::Unknown,
-            "the comparison was interrupted during its scenarios".to_owned(),
-        ),
-        _ => {
-            let stakes = match faults {
-                0 if all().count() == runs.len() => {
-                    "; there were no faults: to compare behavior under faults, add --nemesis partition"
-                }
-                _ => ", and every fault is verified to have taken effect",
-            };
-            let text = match all().count() {
-                1 => format!("every claim held{stakes}"),
-                runs => format!("every claim held in each of {runs} runs{stakes}"),
-            };
-            (RunVerdict::Pass, text)
-        }
-    }
 }

@@ -134,6 +134,15 @@ pub struct ComparisonOptions {
     #[arg(long, value_name = "TIME", help_heading = "Faults")]
     pub failover_time: Option<Span>,
 
+    /// Delay every packet between two nodes by this time; a plain number is in milliseconds [default: 0]
+    #[arg(
+        long,
+        value_name = "TIME",
+        allow_hyphen_values = true,
+        help_heading = "Faults"
+    )]
+    pub latency: Option<crate::config::Latency>,
+
     /// Duration of the load in each run [default: 20s, or longer if a system fails over slowly]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, help_heading = "Run")]
     pub time_limit: Option<Span>,
@@ -166,8 +175,8 @@ pub struct ComparisonOptions {
     /// Print the results as one line of JSON
     #[arg(long, help_heading = "Run")]
     pub json: bool,
-    /// Scenarios that try to refute stronger models, in runs of their own [default: all, unless there is a --schedule or
-    /// no fault]
+    /// Scenarios that try to refute stronger models or measure reads, in runs of their own [default: all, unless there is a
+    /// --schedule or no fault]
     #[arg(
         long = "scenario",
         visible_alias = "scenarios",
@@ -283,6 +292,7 @@ impl ComparisonOptions {
         let scenarios: Vec<String> = self.scenarios.iter().map(|it| it.name().to_owned()).collect();
         add("scenario", list(&scenarios));
         add("failover-time", self.failover_time.map(|time| time.to_string()));
+        add("latency", self.latency.map(|time| time.to_string()));
         add("time-limit", self.load_time().map(|time| time.to_string()));
         add("speed", self.speed.map(|speed| speed.to_string()));
         add("runs", Some(self.repeat.to_string()));

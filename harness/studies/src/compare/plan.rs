@@ -275,6 +275,7 @@ impl ComparisonOptions {
             keys: self.keys,
             key_distribution: self.key_distribution,
             op_timeout: self.op_timeout,
+            latency: self.latency,
             nemesis: match self.schedule {
                 Some(_) => Vec::new(),
                 None => self.nemesis.clone(),

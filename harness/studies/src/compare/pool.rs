@@ -45,6 +45,8 @@ pub(super) struct Pool {
     updates: Counts,
     ok_cas: u64,
     lost: Lost,
+    /// How many of its runs overloaded the host.
+    pub(super) overloaded: usize,
 }
 
 /// The runs so far of one read mode.
@@ -86,6 +88,7 @@ impl Pool {
             updates: Counts::default(),
             ok_cas: 0,
             lost: Lost::default(),
+            overloaded: 0,
         }
     }
 
@@ -101,6 +104,7 @@ impl Pool {
         results: &RunResults,
         report: &str,
     ) -> Result<()> {
+        self.overloaded += usize::from(results.overloaded);
         // This process names the nodes of all systems from n1.
         let mut faults = results.faults.clone();
         for name in faults.iter_mut().flat_map(|fault| &mut fault.nodes) {
@@ -264,6 +268,7 @@ impl Pool {
         let versions: Vec<f64> = reads.iter().map(|read| read.versions_behind as f64).collect();
         let mut details = RowDetails::default();
         (details.anomaly, details.clients_moved) = (anomaly, have_moved);
+        details.overloaded = self.overloaded > 0;
         let row = Row {
             contestant: self.label.clone(),
             read_mode: claim.read_mode.clone(),
@@ -473,6 +478,7 @@ mod tests {
         let stale = Observation {
             cell: Cell::not_tested("raft", "lease", ""),
             held: Some(Consistency::ALL[2..].to_vec()),
+            is_missed: false,
         };
         let strongest = |scenario, have_moved| strongest(&runs, &[scenario], have_moved).unwrap();
         assert_eq!(strongest(&stale, true), Some(Consistency::OrderedSequential));

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use splitbrain_reports::comparison::{
-    Availability, Comparison, DetailedComparison, Row, SLOTS_MIN, Setting, Slots, Updates, model_held,
+    Availability, Comparison, DetailedComparison, Row, SLOTS_MIN, Setting, Slots, Updates, findings,
+    model_held,
 };
 use splitbrain_reports::results::{ClaimVerdict, LatencyMs};
 
-use super::matrix;
+use super::{matrix, overview};
 use crate::output;
 use crate::output::{Table, claim_glyph, paragraph, plural, run_badge, wrap};
 
@@ -19,7 +20,7 @@ const LEGEND: &str = "maj, min: availability on the majority and minority side o
 /// The verdict takes about so many columns of the first line.
 const BADGE_WIDTH: usize = 8;
 
-/// The end of a comparison: verdict, a table for each shape of the cluster, and where everything is.
+/// The end of a comparison: the verdict, the tables and the path of the report.
 pub(super) fn text(comparison: &DetailedComparison, page: &Path, width: usize) -> String {
     let mut text = format!(
         "{}  {}\n{}\n",
@@ -27,7 +28,41 @@ pub(super) fn text(comparison: &DetailedComparison, page: &Path, width: usize) -
         wrap(&title(comparison), width.saturating_sub(BADGE_WIDTH)),
         wrap(&comparison.reason, width)
     );
-    text += &matrix::text(comparison, width);
+    text += &match comparison.scenarios.is_empty() {
+        true => details(comparison, width),
+        false => summary(comparison, width),
+    };
+
+    for note in &comparison.notes {
+        text += &paragraph(note, 2, width);
+    }
+    for (system, assessment) in &comparison.assessments {
+        let observed = output::findings(assessment, "", width) + &output::limits(assessment, width);
+        if !observed.is_empty() {
+            text += &format!("\n{system}\n{observed}");
+        }
+    }
+    text + &format!("\nreport  {}\nagain   {}\n", page.display(), comparison.command)
+}
+
+/// The results of the scenarios, which replace the detailed tables.
+fn summary(comparison: &DetailedComparison, width: usize) -> String {
+    let untested = comparison
+        .untested()
+        .into_iter()
+        .map(|sentence| format!("Not tested: {sentence}"));
+    let sentences = findings(comparison).into_iter().chain(untested);
+    let sentences: String = sentences.map(|sentence| paragraph(&sentence, 0, width)).collect();
+    format!(
+        "{}{}\n{sentences}",
+        matrix::text(comparison, width),
+        overview::text(comparison, width)
+    )
+}
+
+/// The tables for each shape of the cluster.
+fn details(comparison: &DetailedComparison, width: usize) -> String {
+    let mut text = String::new();
     for setting in &comparison.settings {
         let of_registers = if setting.tells_staleness() {
             LEGEND_OF_REGISTERS
@@ -48,21 +83,7 @@ pub(super) fn text(comparison: &DetailedComparison, page: &Path, width: usize) -
             );
         }
     }
-    text += "\n";
-    // The findings below the matrix replace it.
-    if comparison.scenarios.is_empty() {
-        text += &format!("Conclusion\n{}", conclusion(comparison, width));
-    }
-    for note in &comparison.notes {
-        text += &paragraph(note, 2, width);
-    }
-    for (system, assessment) in &comparison.assessments {
-        let observed = output::findings(assessment, "", width) + &output::limits(assessment, width);
-        if !observed.is_empty() {
-            text += &format!("\n{system}\n{observed}");
-        }
-    }
-    text + &format!("\nreport  {}\nagain   {}\n", page.display(), comparison.command)
+    text + &format!("\nConclusion\n{}", conclusion(comparison, width))
 }
 
 /// What the tables show, in a few lines.

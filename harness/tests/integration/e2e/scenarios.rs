@@ -1,6 +1,8 @@
 //! The scenarios of `compare`, without the random faults that usually precede them.
 
 use splitbrain_reports::comparison::{Cell, DetailedComparison, Outcome};
+use splitbrain_reports::read_cost::Role;
+use splitbrain_reports::results::RunResults;
 
 use crate::support::{Workspace, assert_contains};
 
@@ -67,10 +69,13 @@ fn a_scenario_that_violates_a_claim_fails_the_comparison() {
 
 #[test]
 #[ignore = "slow; run make test-exhaustive"]
-fn a_stalled_clock_does_not_count_against_a_lease() {
+fn a_stalled_clock_refutes_a_lease_but_does_not_count_against_it() {
     let (comparison, ..) = compare("raft --read-mode lease --scenario stalled-clock", 0);
-    let [(_, strongest)] = cells(&comparison);
-    assert_eq!(strongest, "linearizable");
+    let [(cell, strongest)] = cells(&comparison);
+    assert_eq!(
+        (cell.outcome, strongest),
+        (Outcome::AssumptionBroken, "linearizable")
+    );
     let run = &comparison.scenarios[0].runs[0];
     assert_contains(&run.command, &["--consistency legal"]);
     assert_eq!(run.faults_proven, 6);
@@ -82,4 +87,89 @@ fn a_system_without_a_leader_is_not_tested_with_a_deposed_one() {
     let [(cell, _)] = cells(&comparison);
     assert_eq!(cell.outcome, Outcome::NotTested);
     assert_contains(&output, &["it reports no leader"]);
+}
+
+#[test]
+#[ignore = "slow; run make test-exhaustive"]
+fn a_leader_that_resumes_serves_stale_local_reads() {
+    let (comparison, ..) = compare(
+        "raft --read-mode read-index,leader-local --scenario paused-leader",
+        0,
+    );
+    let [(index, _), (local, _)] = cells(&comparison);
+    assert_eq!((index.outcome, local.outcome), (Outcome::Held, Outcome::Allowed));
+}
+
+#[test]
+#[ignore = "slow; run make test-exhaustive"]
+fn a_restart_refutes_reads_that_do_not_wait_for_the_node_to_catch_up() {
+    for (system, code, expected) in [("raft", 0, false), ("raft/local-read-after-restart", 1, true)] {
+        let (comparison, ..) = compare(
+            &format!("{system} --read-mode follower-local --scenario restart"),
+            code,
+        );
+        let [(cell, _)] = cells(&comparison);
+        assert_ne!(cell.outcome, Outcome::NotTested);
+        assert_eq!(cell.outcome == Outcome::Violation, expected);
+    }
+}
+
+#[test]
+#[ignore = "slow; run make test-exhaustive"]
+fn a_long_partition_bounds_the_staleness_of_zab_but_not_of_raft() {
+    let (comparison, output, workspace) = compare(
+        "raft zab --read-mode follower-local,local --scenario long-partition",
+        0,
+    );
+    assert_contains(
+        &output,
+        &[
+            "Bounded staleness: zab (local).",
+            "Unbounded staleness: raft (follower-local).",
+        ],
+    );
+    let [(raft, _), (zab, _)] = cells(&comparison);
+    let serves =
+        |cell: &Cell| Vec::from_iter(cell.isolations.iter().map(|it| (it.role, it.steady.served > 0)));
+    assert_eq!(serves(raft), [(Role::Follower, true), (Role::Leader, true)]);
+    assert_eq!(serves(zab), [(Role::Follower, false), (Role::Leader, false)]);
+    assert_contains(
+        &workspace.read("store/latest/comparison.html"),
+        &["Staleness at an isolated follower"],
+    );
+}
+
+#[test]
+#[ignore = "slow; run make test-exhaustive"]
+fn no_measured_cost_contradicts_its_protocol() {
+    let (comparison, ..) = compare("raft zab --scenario read-cost", 0);
+    for cell in &comparison.scenarios[0].cells {
+        // The round trips at the leader and at a follower, and whether the read is written to the log.
+        let (round_trips, is_logged) = match cell.read_mode.as_str() {
+            "log" | "quorum" => ([1.0, 2.0], true),
+            "read-index" | "follower-read-index" => ([1.0, 2.0], false),
+            "lease" | "leader-local" | "sync-local" => ([0.0, 1.0], false),
+            _ => ([0.0, 0.0], false),
+        };
+        assert_eq!(cell.costs.len(), 2, "{cell:?}");
+        // A busy host may withhold a figure, but must not change it.
+        for (cost, expected) in cell.costs.iter().zip(round_trips) {
+            assert!(cost.round_trips.is_none_or(|it| it == expected), "{cost}");
+            assert!(cost.syncs.is_none_or(|it| (it > 0.5) == is_logged), "{cost}");
+            assert!(expected == 0.0 || cost.bytes != Some(0), "{cost}");
+        }
+    }
+}
+
+#[test]
+fn latency_delays_the_nodes_and_leaves_faults_working() {
+    let workspace = Workspace::new();
+    let options = "--read-mode read-index --nodes 3 --rate 100 --time-limit 4s --nemesis delay --seed 1";
+    workspace.expect(&format!("run raft --latency 15 {options}"), 0);
+    let results: RunResults = serde_json::from_str(&workspace.read("store/latest/results.json")).unwrap();
+    assert!(
+        results.latency_ms.p50 >= 30.0 && !results.faults.is_empty(),
+        "{:?}",
+        results.latency_ms
+    );
 }

@@ -7,18 +7,18 @@ use splitbrain_checker::consistency::Consistency;
 
 use self::drawing::{Dot, Kind};
 use super::matrix::is_session_model;
-use super::results::{SLOT_MS, SLOTS_MIN};
+use super::results::{SLOT_MS, SLOTS_MIN, Slots};
 use super::scenarios::Outcome;
 use super::summary::{Line, Summary, names};
 use crate::format::{duration_ms, quantity};
 use crate::results::ClaimVerdict;
 
 /// How to read the chart.
-const CAPTION: &str = "Each mark is a read mode, and all were tested under the same faults. The horizontal axis is the share \
-     of time in which nodes partitioned from the majority responded. The vertical axis is the strongest \
-     consistency model that held in every run and scenario. Within each model, read modes are sorted fastest first and labeled with \
-     their median latency and the share of reads that returned an outdated value. A test cannot prove a \
-     model, so a read mode may look stronger than it is.";
+const CAPTION: &str = "Each mark is a read mode. The horizontal axis is its availability at a node that is partitioned from \
+     the majority: in the last third of the long partition, or else under the random faults. The vertical axis is the \
+     strongest consistency model that held in every run and scenario. The labels show the round trips (RTT) at the leader \
+     and at a follower, or else the median latency, and the share of stale reads under the random faults. A test cannot \
+     prove a model, so a read mode may look stronger than it is.";
 
 /// The chart as the page shows it.
 pub(super) struct Cap {
@@ -33,7 +33,7 @@ impl Cap {
         if !summary.tells_staleness || summary.lines.is_empty() {
             return None;
         }
-        let is_measured = |line: &&Line<'_>| line.mode.without_quorum.total >= SLOTS_MIN;
+        let is_measured = |line: &&Line<'_>| line.mode.availability().is_some();
         let (shown, left_out): (Vec<_>, Vec<_>) = summary.lines.iter().partition(is_measured);
         if shown.is_empty() {
             return Some(Self {
@@ -61,19 +61,23 @@ fn dot(line: &Line<'_>) -> Dot {
     };
     let is_better_than_its_claim =
         kind == Kind::Kept && mode.is_linearizable() && mode.claim != Consistency::Linearizable.name();
-    let needs_clocks = (line.cells.iter()).any(|view| view.cell.outcome == Outcome::AssumptionBroken);
+    let needs_clocks =
+        mode.trusts_clocks || (line.cells.iter()).any(|view| view.cell.outcome == Outcome::AssumptionBroken);
     let is_per_connection = mode.held.as_deref().is_some_and(is_session_model) && !mode.clients_moved;
     let details = [
         judged,
         needs_clocks.then(|| "if drift is bounded".to_owned()),
         is_per_connection.then(|| "per connection".to_owned()),
-        (mode.reads > 0).then(|| line.median.clone()),
+        mode.cost(0)
+            .map(|it| format!("{it} RTT"))
+            .or((mode.reads > 0 && !mode.is_overloaded).then(|| line.median.clone())),
+        (mode.is_linearizable() && !mode.is_fully_tested).then(|| "not fully tested".to_owned()),
         (mode.stale_reads > 0).then(|| format!("{} stale", percent(mode.stale_reads, mode.reads))),
         is_better_than_its_claim.then(|| "claims less".to_owned()),
     ];
     Dot {
         held: mode.held.as_deref().and_then(|model| model.parse().ok()),
-        available: mode.without_quorum.share().unwrap_or_default(),
+        available: mode.availability().and_then(Slots::share).unwrap_or_default(),
         median_ms: mode.median_ms.0,
         kind,
         title: format!(
@@ -96,6 +100,10 @@ fn percent(part: u64, all: u64) -> String {
 
 /// Why there is nothing to draw, and what to do about it.
 fn nothing(left_out: &[&Line<'_>]) -> String {
+    if left_out.iter().any(|line| line.mode.is_overloaded) {
+        return "Withheld, because the host was overloaded. Set a lower --rate, or stop other programs."
+            .to_owned();
+    }
     if left_out.iter().all(|line| line.mode.without_quorum.total == 0) {
         return "No data: no client sent a request to a node that was partitioned from the majority. Add \
              --nemesis partition to inject network partitions."
@@ -126,7 +134,7 @@ fn unmeasured(left_out: &[&Line<'_>]) -> Option<String> {
     let modes: Vec<_> = left_out.iter().map(|line| &line.mode).collect();
     (!modes.is_empty()).then(|| {
         format!(
-            "Omitted because their nodes received too few requests while partitioned: {}.",
+            "Omitted because their nodes received too few requests while partitioned, or the host was overloaded: {}.",
             names(&modes)
         )
     })

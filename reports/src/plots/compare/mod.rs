@@ -1,6 +1,7 @@
 //! The plots of a comparison: one of each for every shape of the cluster.
 
 mod ccdf;
+pub(super) mod isolation;
 mod strips;
 mod tradeoff;
 

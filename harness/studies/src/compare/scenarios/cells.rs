@@ -3,18 +3,27 @@
 use std::path::Path;
 
 use splitbrain_checker::consistency::{Consistency, Models};
-use splitbrain_checker::history::{Action, History, Op, Outcome as OpOutcome, ReadModeId};
+use splitbrain_checker::counterexample::AnomalyClass;
+use splitbrain_checker::history::{History, ReadModeId};
 use splitbrain_checker::linearizable::Options;
+use splitbrain_checker::staleness::staleness;
 use splitbrain_checker::versions::Ordered;
-use splitbrain_reports::comparison::{Cell, Example, Outcome, Row, RowDetails};
-use splitbrain_reports::results::{ClaimVerdict, FaultRecord, RunResults, RunVerdict};
+use splitbrain_reports::comparison::{Cell, Example, Isolation, Outcome, Row, RowDetails};
+use splitbrain_reports::read_cost::Role;
+use splitbrain_reports::results::NemesisEvent;
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
+use super::conditions::{Episode, unmet};
 use super::definition::Scenario;
-use super::plan::{Group, breaks_assumption};
+use super::isolation;
+use super::plan::{Group, Subject};
+use splitbrain_systems::{Asked, ReadModeInfo};
+
 use crate::check::anomaly_names::Naming;
 use crate::check::results;
 use crate::check::sessions::{clients_moved, is_reportable};
 use crate::claims::model_of;
+use crate::compare::example;
 use crate::failure::Result;
 use crate::report::responders;
 use crate::test_file::Test;
@@ -25,7 +34,6 @@ const CANDIDATES: [Consistency; 3] = [
     Consistency::OrderedSequential,
     Consistency::Linearizable,
 ];
-const NOT_REACHED: &str = "no read reached the faulty node after another node had acknowledged a write";
 
 /// What a scenario showed about a read mode.
 #[derive(Clone, Debug)]
@@ -33,6 +41,8 @@ pub(in crate::compare) struct Observation {
     pub(in crate::compare) cell: Cell,
     /// Every model that held; `None` if the scenario says nothing about the mode's guarantees.
     pub(in crate::compare) held: Option<Vec<Consistency>>,
+    /// Whether another run may add something, because the condition of the scenario did not arise in this one.
+    pub(in crate::compare) is_missed: bool,
 }
 
 impl Observation {
@@ -40,6 +50,7 @@ impl Observation {
         Self {
             cell: Cell::not_tested(label, read_mode, reason),
             held: None,
+            is_missed: false,
         }
     }
 }
@@ -53,6 +64,7 @@ pub(super) struct Finished<'a> {
     pub(super) history: &'a History,
     /// Whether the driver sends requests to other nodes than the client's own.
     pub(super) is_routed: bool,
+    pub(super) events: &'a [NemesisEvent],
     pub(super) directory: &'a Path,
     /// Its report, relative to the comparison's.
     pub(super) report: &'a str,
@@ -63,7 +75,7 @@ impl Finished<'_> {
     ///
     /// # Errors
     /// If the system is unknown.
-    pub(super) fn observations(&self, group: &Group) -> Result<Vec<Observation>> {
+    pub(super) fn observations(&self, subject: &Subject<'_>, group: &Group) -> Result<Vec<Observation>> {
         let ordered = Ordered::new(
             self.history,
             self.test.versions()?,
@@ -71,14 +83,24 @@ impl Finished<'_> {
         );
         let modes = self.test.read_modes.iter().enumerate();
         let observe = |(index, mode): (usize, &crate::test_file::JudgedMode)| {
-            let mut infos = group.iter().filter(|info| info.name == mode.name);
-            let is_assumption_broken = infos.any(|info| breaks_assumption(self.scenario, info));
-            self.observe(&ordered, index, is_assumption_broken)
+            let info = group.iter().find(|info| info.name == mode.name)?;
+            Some(self.observe(
+                &ordered,
+                index,
+                info,
+                subject.breaks_assumption(self.scenario, info),
+            ))
         };
-        Ok(modes.map(observe).collect())
+        Ok(modes.filter_map(observe).collect())
     }
 
-    fn observe(&self, ordered: &Ordered<'_>, index: usize, is_assumption_broken: bool) -> Observation {
+    fn observe(
+        &self,
+        ordered: &Ordered<'_>,
+        index: usize,
+        info: &ReadModeInfo,
+        is_assumption_broken: bool,
+    ) -> Observation {
         let (claim, id) = (&self.results.claims[index], ReadModeId(index as u8));
         let part = ordered.history.for_read_mode(id);
         let options = Options {
@@ -93,11 +115,25 @@ impl Finished<'_> {
             let found = naming.name(models.check(model)).counterexample()?.clone();
             Some((model, found))
         });
-        let untested = self
-            .inconclusive(index)
-            .filter(|_| refutation.is_none() && !is_violated);
-        if let Some(reason) = untested {
-            return Observation::not_tested(self.label, &claim.read_mode, reason);
+        let mut cell = Cell::not_tested(self.label, &claim.read_mode, &claim.reason);
+        self.add_measurements(&mut cell, &ordered.history, id, info);
+        let is_tested = self.is_tested(&cell, id, info);
+        if refutation.is_none() && !is_violated {
+            if let Some(reason) = self.inconclusive(index) {
+                let is_missed = self.results.overloaded && self.results.verdict == RunVerdict::Unknown;
+                return Observation {
+                    is_missed,
+                    ..Observation::not_tested(self.label, &claim.read_mode, reason)
+                };
+            }
+            if !is_tested {
+                unmet(self.scenario, info.trusts_clocks).clone_into(&mut cell.reason);
+                return Observation {
+                    cell,
+                    held: None,
+                    is_missed: true,
+                };
+            }
         }
         let held = Consistency::ALL.into_iter();
         let held: Vec<Consistency> = held.filter(|model| models.holds(*model) == Some(true)).collect();
@@ -105,7 +141,6 @@ impl Finished<'_> {
         let model = held
             .iter()
             .find(|model| is_reportable(**model, &claim.claim, have_moved));
-        let mut cell = Cell::not_tested(self.label, &claim.read_mode, &claim.reason);
         cell.outcome = match &refutation {
             _ if is_violated => Outcome::Violation,
             None => Outcome::Held,
@@ -116,9 +151,18 @@ impl Finished<'_> {
         cell.clients_moved = have_moved;
         if let Some((model, found)) = refutation {
             cell.refuted = Some(model.name().to_owned());
-            cell.anomaly = Some(found.class.name().to_owned());
-            cell.reason.clone_from(&found.reason);
-            let mut ops = results::counterexample(&found, &claim.read_mode, model);
+            // Stale reads also cause cycles, whose explanations assume that the reads are linearizable.
+            let is_only_stale = !is_violated && model == Consistency::Linearizable;
+            let stalest = is_only_stale.then(|| example::stalest(&part, &staleness(&part), &claim.read_mode));
+            let (class, mut ops) = match stalest.flatten() {
+                Some(ops) => (AnomalyClass::StaleRead, ops),
+                None => (
+                    found.class,
+                    results::counterexample(&found, &claim.read_mode, model),
+                ),
+            };
+            cell.anomaly = Some(class.name().to_owned());
+            cell.reason.clone_from(&ops.reason);
             ops.answered = responders::in_folder(self.directory, self.history, &ops);
             cell.example = Some(Example {
                 seed: self.test.seed,
@@ -129,69 +173,79 @@ impl Finished<'_> {
         Observation {
             cell,
             held: (!is_assumption_broken).then_some(held),
+            // An anomaly does not replace a measurement.
+            is_missed: !is_tested && matches!(self.scenario, Scenario::ReadCost | Scenario::LongPartition),
+        }
+    }
+
+    fn episodes<'a>(&'a self, history: &'a History) -> impl Iterator<Item = Episode<'a>> {
+        let faults = self
+            .results
+            .faults
+            .chunks_exact(self.scenario.faults().len().max(1));
+        faults.map(move |faults| Episode {
+            history,
+            is_routed: self.is_routed,
+            events: self.events,
+            faults,
+        })
+    }
+
+    fn add_measurements(&self, cell: &mut Cell, history: &History, mode: ReadModeId, info: &ReadModeInfo) {
+        let costs = self.results.read_costs.iter();
+        cell.costs = costs
+            .filter(|it| it.read_mode == cell.read_mode)
+            .cloned()
+            .collect();
+        cell.overloaded = self.results.overloaded;
+        if self.scenario != Scenario::LongPartition {
+            return;
+        }
+        let observe = |episode: Episode<'_>| {
+            let role = match episode.led_until(episode.partition_ns().start) {
+                Some(_) => Role::Leader,
+                None if info.asked == Asked::Observers => Role::Observer,
+                None => Role::Follower,
+            };
+            isolation::observe(&episode, mode, role)
+        };
+        // The node that was not observed might have kept serving.
+        let all: Option<Vec<Isolation>> = self.episodes(history).map(observe).collect();
+        cell.isolations = all
+            .filter(|it| it.len() == self.results.faults_scheduled)
+            .unwrap_or_default();
+    }
+
+    /// Whether the condition of the scenario arose for a read mode.
+    fn is_tested(&self, cell: &Cell, mode: ReadModeId, info: &ReadModeInfo) -> bool {
+        match self.scenario {
+            Scenario::ReadCost => {
+                !cell.costs.is_empty() && cell.costs.iter().all(|it| it.round_trips.is_some())
+            }
+            Scenario::LongPartition => !cell.isolations.is_empty(),
+            _ => self
+                .episodes(self.history)
+                .any(|it| it.has_tested(self.scenario, mode, info.trusts_clocks)),
         }
     }
 
     /// Why the absence of an anomaly in this read mode is no evidence, if that is so.
     fn inconclusive(&self, index: usize) -> Option<&str> {
         let (results, claim) = (self.results, &self.results.claims[index]);
-        let unmet = results.evidence.iter().find(|it| it.prevents_pass());
-        let is_reached = |fault| {
-            is_reached(
-                self.scenario,
-                self.history,
-                self.is_routed,
-                fault,
-                ReadModeId(index as u8),
-            )
-        };
+        let lacking = results.evidence.iter().find(|it| it.prevents_pass());
+
         if results.verdict == RunVerdict::HarnessError {
             Some(&results.reason)
-        } else if let Some(condition) = unmet {
+        } else if let Some(condition) = lacking {
             Some(&condition.detail)
         } else if claim.verdict == ClaimVerdict::Unknown {
             Some(&claim.reason)
         } else if self.scenario.needs_failover() && results.failovers == Some(0) {
             Some("no other node took over from the leader")
         } else {
-            (!results.faults.iter().any(is_reached)).then_some(NOT_REACHED)
+            None
         }
     }
-}
-
-/// Whether a read of this mode could have been stale because of the fault: it was sent to the fault's target after another node had
-/// acknowledged a write that the target cannot have seen.
-fn is_reached(
-    scenario: Scenario,
-    history: &History,
-    is_routed: bool,
-    fault: &FaultRecord,
-    mode: ReadModeId,
-) -> bool {
-    let active = fault.in_force_ns();
-    let is_at_target = |op: &Op| {
-        let node = op.served_by.filter(|_| is_routed).or(op.node);
-        let node = node.and_then(|node| history.nodes.get(usize::from(node.0)));
-        node.is_some_and(|node| fault.nodes.contains(node))
-    };
-    let is_unseen_write = |op: &&Op| {
-        op.action != Action::Read
-            && op.outcome == OpOutcome::Ok
-            && !is_at_target(op)
-            && op.invoked_ns >= active.start
-    };
-    let written_ns = history.ops.iter().filter(is_unseen_write).map(Op::end_ns).min();
-    let Some(written_ns) = written_ns.filter(|ns| active.contains(ns)) else {
-        return false;
-    };
-    let mut reads = (history.ops.iter()).filter(|op| op.action == Action::Read && op.read_mode == Some(mode));
-    reads.any(|op| {
-        let is_in_window = match scenario.stops_node() {
-            true => op.end_ns() >= active.end,
-            false => op.invoked_ns < active.end,
-        };
-        is_at_target(op) && op.invoked_ns > written_ns && is_in_window
-    })
 }
 
 /// The cell of a read mode under the random faults, from its `rows` in all cluster sizes: the worst of them.
@@ -231,72 +285,4 @@ pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetai
     cell.anomaly = anomaly.map(str::to_owned);
     cell.example.clone_from(example);
     Some(cell)
-}
-
-#[cfg(test)]
-mod tests {
-    use splitbrain_checker::history::{Key, NodeName, ProcessId, Value};
-
-    use super::*;
-
-    /// Whether a fault at n1 from 100 to 200 is reached by a write at n2 and a read at `node`, each with its interval.
-    fn reached(scenario: Scenario, write: (u64, u64), node: u16, read: (u64, u64)) -> bool {
-        let op = |action, node, (invoked_ns, completed_ns)| Op {
-            process: ProcessId(0),
-            key: Key(0),
-            action,
-            outcome: OpOutcome::Ok,
-            invoked_ns,
-            completed_ns: Some(completed_ns),
-            observed: None,
-            version: None,
-            read_mode: Some(ReadModeId(0)),
-            node: Some(NodeName(node)),
-            served_by: None,
-            term: None,
-            error: None,
-        };
-        let history = History {
-            ops: vec![
-                op(Action::Write { value: Value(1) }, 1, write),
-                op(Action::Read, node, read),
-            ],
-            nodes: vec!["n1".into(), "n2".into()],
-            ..History::default()
-        };
-        let fault = FaultRecord {
-            nodes: vec!["n1".into()],
-            start_ns: 100,
-            stop_ns: Some(200),
-            ..FaultRecord::default()
-        };
-        let mut routed = history.clone();
-        routed.ops[0].served_by = Some(NodeName(0));
-        assert!(
-            !is_reached(scenario, &routed, true, &fault, ReadModeId(0)),
-            "the faulty node took the write"
-        );
-        is_reached(scenario, &history, false, &fault, ReadModeId(0))
-    }
-
-    #[test]
-    fn a_read_tests_an_isolated_node_only_between_a_new_write_and_the_heal() {
-        let reached = |write, node, read| reached(Scenario::IdleLeader, write, node, read);
-        assert!(reached((110, 120), 0, (130, 140)));
-        assert!(!reached((90, 120), 0, (130, 140)), "the node may have the write");
-        assert!(!reached((110, 135), 0, (130, 140)), "the read is concurrent");
-        assert!(!reached((110, 120), 1, (130, 140)), "another node");
-        assert!(!reached((110, 120), 0, (210, 220)), "after the heal");
-    }
-
-    #[test]
-    fn a_read_tests_a_stopped_node_only_if_the_node_could_respond() {
-        let reached = |write, read| reached(Scenario::PausedLeader, write, 0, read);
-        assert!(reached((110, 120), (130, 205)));
-        assert!(!reached((110, 120), (130, 190)), "it timed out during the pause");
-        assert!(
-            !reached((205, 210), (220, 230)),
-            "nothing was written during the pause"
-        );
-    }
 }

@@ -5,14 +5,14 @@ use clap::ValueEnum;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::grudge::{CutShape, PartitionShape};
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{
-    ClockVariant, EventKind, FaultVariant, Schedule, ScheduledFault, Trigger,
-};
+use splitbrain_nemesis::schedule::{EventKind, FaultVariant, Schedule, ScheduledFault, Trigger};
 
 const ISOLATE: FaultVariant = FaultVariant::Partition(PartitionShape::One);
 const LEADER: &str = "leader";
 /// When the first fault is due, and how long a fault lasts before its end waits for an event.
 const STEP_MS: u64 = 100;
+/// How long a leader that has resumed stays isolated.
+const RESUMED_MS: u64 = 500;
 
 /// A scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -28,6 +28,10 @@ pub enum Scenario {
     StalledClock,
     /// A node that restarts behind the others
     Restart,
+    /// A partition that outlasts all timeouts
+    LongPartition,
+    /// No fault; measures round trips, bytes and syncs
+    ReadCost,
 }
 
 /// What the schedule of a scenario depends on.
@@ -44,15 +48,21 @@ pub(super) struct Script {
     pub(super) within_ms: u64,
     /// The time between episodes, in which the cluster recovers.
     pub(super) gap_ms: u64,
+    /// How long a node that has restarted stays isolated.
+    pub(super) restart_ms: u64,
+    /// How long the long partition lasts.
+    pub(super) partition_ms: u64,
 }
 
 impl Scenario {
-    pub(crate) const ALL: [Self; 5] = [
+    pub(crate) const ALL: [Self; 7] = [
         Self::LaggingNode,
         Self::IdleLeader,
         Self::PausedLeader,
         Self::StalledClock,
         Self::Restart,
+        Self::LongPartition,
+        Self::ReadCost,
     ];
 
     /// Its name, its heading and its description.
@@ -73,18 +83,29 @@ impl Scenario {
             Self::PausedLeader => [
                 "paused-leader",
                 "Paused leader",
-                "The leader is paused until its successor has acknowledged writes, and resumes with reads waiting.",
+                "The leader is paused until its successor has acknowledged writes, and resumes with reads waiting. The messages \
+                 of the other nodes reach it only later.",
             ],
             Self::StalledClock => [
                 "stalled-clock",
                 "Stalled clock",
-                "The leader's clock stalls for 0.5 s, and the leader is isolated. This exceeds any bound on clock drift.",
+                "The leader's clock runs at 1% of its rate, and the leader is isolated. This exceeds any bound on clock drift.",
             ],
             Self::Restart => [
                 "restart",
                 "Restart",
-                "A follower is killed, and restarts after the others have accepted writes. If the system fails over, the leader \
-                 is restarted next.",
+                "A follower is killed, and restarts in isolation after the others have accepted writes. If the system fails over, \
+                 the leader is restarted next.",
+            ],
+            Self::LongPartition => [
+                "long-partition",
+                "Long partition",
+                "A follower is isolated for several failover times. If the system fails over, the leader is isolated next.",
+            ],
+            Self::ReadCost => [
+                splitbrain_reports::comparison::Scenario::READ_COST,
+                "Read cost",
+                "Single reads in an idle cluster, with and without a known delay between the nodes.",
             ],
         }
     }
@@ -103,37 +124,34 @@ impl Scenario {
 
     /// Whether it is meaningless without a failover.
     pub(super) fn needs_failover(self) -> bool {
-        !matches!(self, Self::LaggingNode | Self::Restart)
-    }
-
-    /// Whether its target cannot respond during the fault, so that the reads after the fault are the test.
-    pub(super) fn stops_node(self) -> bool {
-        matches!(self, Self::PausedLeader | Self::Restart)
+        matches!(self, Self::IdleLeader | Self::PausedLeader | Self::StalledClock)
     }
 
     /// What it needs of the host.
     pub(super) fn needs(self) -> &'static [Facility] {
         match self {
-            Self::LaggingNode | Self::StalledClock => &[Facility::Cuts],
             Self::IdleLeader => &[Facility::Cuts, Facility::Resets],
-            Self::PausedLeader | Self::Restart => &[],
+            Self::ReadCost => &[Facility::Queues],
+            _ => &[Facility::Cuts],
         }
     }
 
     /// The faults of one episode. All have the same target, and are injected in this order.
-    fn faults(self) -> &'static [FaultVariant] {
+    pub(super) fn faults(self) -> Vec<FaultVariant> {
         match self {
-            Self::LaggingNode => &[ISOLATE],
+            Self::ReadCost => Vec::new(),
+            Self::LaggingNode | Self::LongPartition => vec![ISOLATE],
             // The partition drops the resets that would reach the leader. With a plain partition, a leader that has the same
             // timeout as its followers steps down before they can elect a successor.
-            Self::IdleLeader => &[
+            Self::IdleLeader => vec![
                 FaultVariant::Partition(PartitionShape::OneWay),
                 FaultVariant::Cut(CutShape::Reset),
             ],
-            Self::PausedLeader => &[FaultVariant::Pause(NodeSet::One)],
+            // Without the partition, a node that resumes or restarts would usually catch up before its first read.
+            Self::PausedLeader => vec![FaultVariant::Pause(NodeSet::One), ISOLATE],
+            Self::Restart => vec![FaultVariant::Kill(NodeSet::One), ISOLATE],
             // The clock stalls first, so that the lease cannot expire while the partition is being injected.
-            Self::StalledClock => &[FaultVariant::Clock(ClockVariant::LeaderBack), ISOLATE],
-            Self::Restart => &[FaultVariant::Kill(NodeSet::One)],
+            Self::StalledClock => vec![FaultVariant::leader_stalls(), ISOLATE],
         }
     }
 
@@ -144,6 +162,17 @@ impl Scenario {
             false if script.has_failover => vec![&script.replica, LEADER],
             false => vec![&script.replica],
         }
+    }
+
+    /// How long the fault at this position of an episode lasts, apart from the wait for writes.
+    fn duration_ms(self, position: u64, script: &Script) -> u64 {
+        STEP_MS
+            + match (self, position) {
+                (Self::LongPartition, _) => script.partition_ms,
+                (Self::PausedLeader, 1) => RESUMED_MS,
+                (Self::Restart, 1) => script.restart_ms,
+                _ => 0,
+            }
     }
 
     /// Its schedule. Each episode begins at an acknowledged write, and ends when the other nodes have acknowledged more.
@@ -157,9 +186,9 @@ impl Scenario {
             for (position, variant) in (0..).zip(self.faults()) {
                 let id = events.len() as u32;
                 let mut fault = ScheduledFault::new(
-                    *variant,
+                    variant,
                     start_ms + position,
-                    start_ms + STEP_MS + position,
+                    start_ms + position + self.duration_ms(position, script),
                     id.into(),
                 );
                 fault.id = id;
@@ -174,7 +203,7 @@ impl Scenario {
                         ..Trigger::new(EventKind::Now, "any")
                     },
                 }));
-                fault.until = (position == 0).then(|| {
+                fault.until = (position == 0 && self != Self::LongPartition).then(|| {
                     Box::new(Trigger {
                         count: Some(script.acks),
                         ..ack("others")
@@ -182,7 +211,7 @@ impl Scenario {
                 });
                 events.push(fault);
             }
-            start_ms += STEP_MS + script.gap_ms;
+            start_ms += self.duration_ms(1, script) + script.gap_ms;
         }
         Schedule {
             events,

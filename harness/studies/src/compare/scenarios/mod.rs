@@ -4,51 +4,48 @@
 //! condition in short runs of its own, which do not count for latency or availability.
 
 mod cells;
+mod column;
+mod conditions;
 mod definition;
+mod isolation;
 mod plan;
 
 pub(super) use cells::Observation;
+pub(super) use column::Column;
 pub use definition::Scenario;
 pub(super) use plan::Subject;
 
+use std::cmp::Reverse;
 use std::fs;
 use std::num::NonZeroUsize;
 
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::sandbox;
-use splitbrain_reports::comparison::{self as report, Cell, Row, RowDetails, Run};
-use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_reports::comparison::{self as report, Cell, Row, RowDetails};
 
-use self::cells::Finished;
 use self::plan::Group;
 use super::child_run::{Assessments, ChildRun};
 use super::plan::PlannedRun;
-use crate::check::RunHistory;
+
 use crate::executor::{self, Batches};
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::store::{ComparisonFolder, RunFolder};
-use crate::verdict::evidence::TRIGGERS_FIRED;
+use crate::store::ComparisonFolder;
 
 /// The most clusters that run at a time.
 const JOBS_MAX: usize = 8;
-
-/// The results of one scenario.
-pub(super) struct Column {
-    pub(super) scenario: Scenario,
-    observations: Vec<Observation>,
-    runs: Vec<Run>,
-    /// The runs that count for the verdict. The others show only that the system cannot run the scenario.
-    pub(super) counted: Vec<Run>,
-    /// Whether a signal kept one of its runs from starting.
-    pub(super) is_interrupted: bool,
-}
+/// How often a scenario is run at most, until its condition has arisen for every read mode.
+const ATTEMPTS: usize = 3;
 
 /// The index of a column, and the read modes that one run tests in it.
 type Position = (usize, Group);
 
-/// The selected scenarios, each with the reason if this host cannot run it.
-pub(super) struct Selection(Vec<(Scenario, Option<String>)>);
+pub(super) struct Selection {
+    /// The selected scenarios, each with the reason if this host cannot run it.
+    scenarios: Vec<(Scenario, Option<String>)>,
+    /// Whether it can count disk syncs.
+    has_fuse: bool,
+}
 
 impl Selection {
     /// Probes the host. The process must not have threads yet.
@@ -57,9 +54,17 @@ impl Selection {
     /// [`Failure::Host`] if the probe cannot be started.
     pub(super) fn probe(scenarios: &[Scenario]) -> Result<Self> {
         if scenarios.is_empty() {
-            return Ok(Self(Vec::new()));
+            return Ok(Self {
+                scenarios: Vec::new(),
+                has_fuse: false,
+            });
         }
-        let probe = sandbox::probe_only(&[Facility::Cuts, Facility::Resets]);
+        let probe = sandbox::probe_only(&[
+            Facility::Cuts,
+            Facility::Resets,
+            Facility::Queues,
+            Facility::Disks,
+        ]);
         let probe = probe.map_err(|error| {
             Failure::host(format!(
                 "cannot check the host for the scenarios: {error}; run `splitbrain doctor`"
@@ -74,7 +79,10 @@ impl Selection {
         let selected = scenarios
             .iter()
             .map(|it| (*it, missing(*it).map(ToString::to_string)));
-        Ok(Self(selected.collect()))
+        Ok(Self {
+            scenarios: selected.collect(),
+            has_fuse: probe.lacks(Facility::Disks).is_none(),
+        })
     }
 
     /// Runs the scenarios on every subject.
@@ -88,38 +96,43 @@ impl Selection {
         directory: &ComparisonFolder,
         assessments: &mut Assessments,
     ) -> Result<Vec<Column>> {
-        let column = |(scenario, _): &(Scenario, _)| Column {
-            scenario: *scenario,
-            observations: Vec::new(),
-            runs: Vec::new(),
-            counted: Vec::new(),
-            is_interrupted: false,
-        };
-        let mut columns: Vec<Column> = self.0.iter().map(column).collect();
-        for subject in subjects.iter().filter(|_| !self.0.is_empty()) {
+        let mut columns = Vec::from_iter(self.scenarios.iter().map(|(it, _)| Column::new(*it)));
+        for subject in subjects.iter().filter(|_| !self.scenarios.is_empty()) {
             let label = subject.entrant.label();
-            let planned = self.plan(subject, directory, &mut columns)?;
-            let (runs, positions): (Vec<_>, Vec<_>) = planned.into_iter().unzip();
-            if !runs.is_empty() && executor.interrupted().is_none() {
-                let count = output::plural(runs.len() as u64, "run");
-                output::note(&format!("scenarios of {label}: {count}"));
-            }
-            let commands: Result<_> = runs.iter().map(|run| run.command(&directory.runs())).collect();
-            let mut finished = executor.run_all(commands?, jobs(subject)).into_iter();
-            for (run, (position, group)) in runs.iter().zip(&positions) {
-                let was_prevented =
-                    |child: &executor::Finished| child.was_interrupted && child.stored().is_none();
-                let child = finished
-                    .next()
-                    .filter(|it| !it.as_ref().is_ok_and(was_prevented))
-                    .map(|it| ChildRun::from(it).repeat_if_stalled(run, executor, &directory.runs()));
-                let column = &mut columns[*position];
-                column.is_interrupted |= child.is_none();
-                child.iter().for_each(|child| child.add_to(assessments, &label));
-                match child {
-                    Some(child) => column.add(&label, group, run, &child, directory),
-                    None => column.skip(&label, group, "the comparison was interrupted"),
+            let mut pending = self.plan(subject, directory, &mut columns)?;
+            // The longest runs start first.
+            pending.sort_by_key(|(_, (position, _))| Reverse(*position));
+            for attempt in 0..ATTEMPTS {
+                if !pending.is_empty() && executor.interrupted().is_none() {
+                    let count = output::plural(pending.len() as u64, "run");
+                    let again = if attempt > 0 {
+                        " again, to test the remaining read modes"
+                    } else {
+                        ""
+                    };
+                    output::note(&format!("scenarios of {label}: {count}{again}"));
                 }
+                let commands: Result<_> = pending
+                    .iter()
+                    .map(|(run, _)| run.command(&directory.runs()))
+                    .collect();
+                let mut finished = executor.run_all(commands?, jobs(subject)).into_iter();
+                for (run, (position, group)) in &pending {
+                    let was_prevented =
+                        |child: &executor::Finished| child.was_interrupted && child.stored().is_none();
+                    let child = finished
+                        .next()
+                        .filter(|it| !it.as_ref().is_ok_and(was_prevented))
+                        .map(|it| ChildRun::from(it).repeat_if_stalled(run, executor, &directory.runs()));
+                    let column = &mut columns[*position];
+                    column.is_interrupted |= child.is_none();
+                    child.iter().for_each(|child| child.add_to(assessments, &label));
+                    match child {
+                        Some(child) => column.add(subject, (run, group), &child, directory),
+                        None => column.skip(&label, group, "the comparison was interrupted"),
+                    }
+                }
+                pending.retain(|(_, (position, group))| columns[*position].needs_repetition(&label, group));
             }
         }
         Ok(columns)
@@ -135,14 +148,14 @@ impl Selection {
         let schedules = directory.path().join("scenarios");
         fs::create_dir_all(&schedules).map_err(|error| Failure::not_writable(&schedules, &error))?;
         let mut runs = Vec::new();
-        for (position, (scenario, missing)) in self.0.iter().enumerate() {
+        for (position, (scenario, missing)) in self.scenarios.iter().enumerate() {
             for group in subject.groups(*scenario) {
                 let run = match subject
                     .unsupported_reason(*scenario, &group)?
                     .or(missing.as_deref())
                 {
                     Some(reason) => Err(Failure::Usage(reason.to_owned())),
-                    None => subject.run(*scenario, &group, &schedules),
+                    None => subject.run(*scenario, &group, &schedules, self.has_fuse),
                 };
                 match run {
                     Ok(run) => runs.push((run, (position, group))),
@@ -212,79 +225,4 @@ fn jobs(subject: &Subject<'_>) -> usize {
         cores / 4
     };
     jobs.clamp(1, JOBS_MAX)
-}
-
-impl Column {
-    /// What it showed about a read mode of the system with this label.
-    pub(super) fn observation(&self, label: &str, read_mode: &str) -> Option<&Observation> {
-        let mut observations = self.observations.iter();
-        observations.find(|it| it.cell.contestant == label && it.cell.read_mode == read_mode)
-    }
-
-    fn skip(&mut self, label: &str, group: &Group, reason: &str) {
-        let cells = group
-            .iter()
-            .map(|mode| Observation::not_tested(label, mode.name, reason));
-        self.observations.extend(cells);
-    }
-
-    fn add(
-        &mut self,
-        label: &str,
-        group: &Group,
-        planned: &PlannedRun,
-        child: &ChildRun,
-        directory: &ComparisonFolder,
-    ) {
-        let mut run = child.summary(label, &planned.test, directory);
-        let observed = child
-            .stored
-            .as_ref()
-            .zip(run.report.as_deref())
-            .map(|(stored, report)| {
-                let file = RunFolder::open(&stored.directory)?.history();
-                let read = RunHistory::read(&planned.test, &file)
-                    .map_err(|error| Failure::host(error.to_string()))?;
-                let finished = Finished {
-                    scenario: self.scenario,
-                    label,
-                    test: &planned.test,
-                    results: &stored.results,
-                    history: &read.history,
-                    is_routed: planned.test.system()?.properties().driver.routes_requests(),
-                    directory: &stored.directory,
-                    report,
-                };
-                finished.observations(group)
-            });
-        match observed {
-            Some(Ok(observations)) => self.observations.extend(observations),
-            Some(Err(failure)) if run.verdict < RunVerdict::HarnessError => {
-                (run.verdict, run.reason) = (RunVerdict::HarnessError, failure.to_string());
-                self.skip(label, group, &run.reason);
-            }
-            _ => self.skip(label, group, &run.reason),
-        }
-        run.reason
-            .insert_str(0, &format!("scenario {}: ", self.scenario.name()));
-        if run.verdict != RunVerdict::Pass {
-            output::note(&format!("  {}", run.reason));
-        }
-        let is_unable = child
-            .stored
-            .as_ref()
-            .is_some_and(|stored| is_unavailable(&stored.results));
-        if !(run.verdict == RunVerdict::Unknown && is_unable) {
-            self.counted.push(run.clone());
-        }
-        self.runs.push(run);
-    }
-}
-
-/// Whether a run lacks only the writes that were to end a fault. A correct system may be unavailable during one.
-fn is_unavailable(results: &RunResults) -> bool {
-    let gaps = &results.assessment.gaps;
-    let is_complete =
-        results.faults.len() == results.faults_scheduled && results.assessment.findings.is_empty();
-    is_complete && !gaps.is_empty() && gaps.iter().all(|it| it.name == TRIGGERS_FIRED)
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use splitbrain_checker::consistency::Consistency;
 use splitbrain_nemesis::node::Node;
 use splitbrain_systems::{Asked, Clocks, ReadModeInfo};
 
@@ -10,7 +11,7 @@ use super::definition::{Scenario, Script};
 use crate::catalog;
 use crate::compare::contestants::Entrant;
 use crate::compare::plan::PlannedRun;
-use crate::config;
+use crate::config::{self, CostScope};
 use crate::failure::Result;
 use crate::options::TestOptions;
 use crate::schedule_file;
@@ -43,6 +44,11 @@ const FAILOVERS: usize = 3;
 const SLOW_FAILOVER: Duration = Duration::from_secs(5);
 const WITHIN_MIN: Duration = Duration::from_secs(10);
 const GAP_MIN: Duration = Duration::from_millis(500);
+/// The long partition lasts this many failover times, so that its last third is a steady state.
+const PARTITION_FAILOVERS: u32 = 3;
+const PARTITION_MIN: Duration = Duration::from_secs(6);
+/// The load before the cost of reads is measured.
+const WARM_UP: Span = Span::seconds(1);
 
 /// A system, with what its runs under random faults have shown.
 pub(in crate::compare) struct Subject<'a> {
@@ -53,6 +59,8 @@ pub(in crate::compare) struct Subject<'a> {
     pub(in crate::compare) base: &'a PlannedRun,
     /// Its longest measured failover time.
     pub(in crate::compare) failover: Option<Duration>,
+    /// How long its cluster took from the start to the first response.
+    pub(in crate::compare) start_up: Duration,
 }
 
 /// Read modes that are tested in one run.
@@ -67,6 +75,7 @@ impl Subject<'_> {
                 // The reads of another mode may go through the log, and the leader would not be idle.
                 Scenario::IdleLeader => false,
                 Scenario::StalledClock if group[0].trusts_clocks != mode.trusts_clocks => false,
+                Scenario::PausedLeader if is_linearizable(group[0]) != is_linearizable(mode) => false,
                 _ => group[0].asked == mode.asked,
             };
             match groups.iter_mut().find(fits) {
@@ -100,26 +109,39 @@ impl Subject<'_> {
     ) -> Result<Option<&'static str>> {
         let (test, properties) = (&self.base.test, self.entrant.system.properties());
         let on_observers = group[0].asked == Asked::Observers;
-        Ok(if test.layout().voters < 2 && !on_observers {
-            Some("it has a single node")
-        } else if on_observers && properties.driver.has_isolation_levels() {
-            Some("its standbys accept no writes")
-        } else if !scenario.needs_failover() {
-            None
-        } else if on_observers {
-            Some("these clients do not use the leader")
-        } else if scenario == Scenario::StalledClock && properties.clocks != Clocks::Orders {
-            Some("Splitbrain cannot stall its monotonic clock")
-        } else {
-            self.without_failover(&TimeScale::of(test)?)
-        })
+        Ok(
+            if scenario == Scenario::ReadCost && !(on_observers && properties.driver.has_isolation_levels()) {
+                None
+            } else if test.layout().voters < 2 && !on_observers {
+                Some("it has a single node")
+            } else if on_observers && properties.driver.has_isolation_levels() {
+                Some("its standbys accept no writes")
+            } else if !scenario.needs_failover() {
+                None
+            } else if on_observers {
+                Some("these clients do not use the leader")
+            } else if scenario == Scenario::StalledClock
+                && properties.clocks != Clocks::Orders
+                && !config::uses_virtual_clocks(self.entrant.system)
+            {
+                Some("Splitbrain cannot stall its monotonic clock")
+            } else {
+                self.without_failover(&TimeScale::of(test)?)
+            },
+        )
     }
 
     /// Writes the schedule of a scenario into `directory`, and returns the run of these read modes.
     ///
     /// # Errors
     /// If the schedule cannot be written, or the run is invalid.
-    pub(super) fn run(&self, scenario: Scenario, group: &Group, directory: &Path) -> Result<PlannedRun> {
+    pub(super) fn run(
+        &self,
+        scenario: Scenario,
+        group: &Group,
+        directory: &Path,
+        has_fuse: bool,
+    ) -> Result<PlannedRun> {
         let (system, test) = (self.entrant.system, &self.base.test);
         let (voters, on_observers) = (test.layout().voters, group[0].asked == Asked::Observers);
         let properties = system.properties();
@@ -133,16 +155,24 @@ impl Subject<'_> {
             plain(group[0].name)
         );
         let file = directory.join(format!("{name}.toml"));
-        RunFolder::write(
-            &file,
-            schedule_file::to_toml(&schedule, &[], test.first_node()).as_bytes(),
-        )?;
+        if !schedule.events.is_empty() {
+            RunFolder::write(
+                &file,
+                schedule_file::to_toml(&schedule, &[], test.first_node()).as_bytes(),
+            )?;
+        }
 
         let moves = scenario == Scenario::LaggingNode;
+        let is_cost = scenario == Scenario::ReadCost;
         let pairs = group.len() * if on_observers { OBSERVERS.into() } else { voters };
-        let clients = match moves {
-            true => MOVING_CLIENTS_PER_NODE * pairs,
-            false => CLIENTS_MIN.next_multiple_of(pairs),
+        let clients = match scenario {
+            Scenario::LaggingNode => MOVING_CLIENTS_PER_NODE * pairs,
+            Scenario::ReadCost => pairs,
+            _ => CLIENTS_MIN.next_multiple_of(pairs),
+        };
+        let scope = match has_fuse && properties.needs_real_disks.is_none() {
+            true => CostScope::All,
+            false => CostScope::Network,
         };
         let options = TestOptions {
             system: Some(catalog::reference(system)),
@@ -156,7 +186,9 @@ impl Subject<'_> {
             observers: on_observers.then_some(OBSERVERS),
             read_mode: group.iter().map(|mode| mode.name.to_owned()).collect(),
             // The claim does not apply, but the history still shows what these reads return.
-            claim: breaks_assumption(scenario, group[0]).then(|| "legal".to_owned()),
+            claim: self
+                .breaks_assumption(scenario, group[0])
+                .then(|| "legal".to_owned()),
             workload: Some(test.workload.clone()),
             concurrency: Some(Concurrency::Threads(clients)),
             rate: Some(rate),
@@ -166,8 +198,16 @@ impl Subject<'_> {
             move_every: moves.then_some(MOVE_EVERY),
             op_timeout: Some(test.op_timeout),
             failover_time: test.failover_time,
-            schedule: Some(file),
-            time_limit: Some(Span::millis(schedule.end_ms())),
+            latency: test.latency,
+            read_cost: is_cost.then_some(scope),
+            // A new key would reset the staleness.
+            ops_per_key: (scenario == Scenario::LongPartition).then_some(u32::MAX.into()),
+            schedule: (!is_cost).then_some(file),
+            time_limit: Some(if is_cost {
+                WARM_UP
+            } else {
+                Span::millis(schedule.end_ms())
+            }),
             seed: Some(test.seed),
             name: Some(name),
             store: Some(test.store.clone()),
@@ -213,13 +253,22 @@ impl Subject<'_> {
             acks: (writes * test.op_timeout.0.as_secs_f64()).clamp(ACKS_MIN, ACKS_MAX) as u64,
             within_ms: Span(within).as_millis(),
             gap_ms: Span(GAP_MIN.max(failover.unwrap_or_default())).as_millis(),
+            restart_ms: Span(GAP_MIN.max(2 * self.start_up)).as_millis(),
+            partition_ms: Span(PARTITION_MIN.max(PARTITION_FAILOVERS * failover.unwrap_or_default()))
+                .as_millis(),
         })
+    }
+
+    /// Whether the scenario breaks an assumption of the read mode. A system file rarely states whether its system relies on
+    /// clocks, so a stalled one never counts against it.
+    pub(super) fn breaks_assumption(&self, scenario: Scenario, mode: &ReadModeInfo) -> bool {
+        scenario == Scenario::StalledClock && (mode.trusts_clocks || !self.entrant.system.is_bundled())
     }
 }
 
-/// Whether the scenario breaks an assumption that the claim of the read mode states.
-pub(super) fn breaks_assumption(scenario: Scenario, mode: &ReadModeInfo) -> bool {
-    scenario == Scenario::StalledClock && mode.trusts_clocks
+/// Such a read waits for other nodes, and may delay the weaker ones behind it until the leader has stepped down.
+fn is_linearizable(mode: &ReadModeInfo) -> bool {
+    mode.claim == Consistency::Linearizable.name()
 }
 
 /// A read mode's name as a part of a file name.

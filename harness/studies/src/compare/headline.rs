@@ -1,0 +1,83 @@
+//! The verdict of a comparison, and the sentence that says how far it can be trusted.
+
+use splitbrain_reports::comparison::{DetailedComparison, Outcome, Run};
+use splitbrain_reports::results::RunVerdict;
+
+use super::scenarios::Column;
+use crate::output;
+
+/// The worst verdict of all runs. It is at best unknown if some never started.
+pub(super) fn verdict(runs: &[Run], columns: &[Column], planned: usize) -> (RunVerdict, String) {
+    let all = || {
+        runs.iter()
+            .chain(columns.iter().flat_map(|column| &column.counted))
+    };
+    let worst = all().max_by_key(|run| run.verdict);
+    match worst {
+        Some(run) if run.verdict > RunVerdict::Pass => {
+            let alike = all().filter(|other| other.verdict == run.verdict).count();
+            let more = match alike {
+                1 => String::new(),
+                n => format!(
+                    " ({} had the same verdict)",
+                    output::plural(n as u64 - 1, "more run")
+                ),
+            };
+            let Run {
+                contestant,
+                seed,
+                reason,
+                ..
+            } = run;
+            let shape = run.describe_shape();
+            let text = format!("{contestant}, {shape}, seed {seed}: {reason}{more}");
+            (run.verdict, text)
+        }
+        _ if runs.len() < planned => {
+            let text = format!(
+                "the comparison was interrupted after {} of {planned} runs",
+                runs.len()
+            );
+            (RunVerdict::Unknown, text)
+        }
+        _ if columns.iter().any(|column| column.is_interrupted) => (
+            RunVerdict::Unknown,
+            "the comparison was interrupted during its scenarios".to_owned(),
+        ),
+        _ => {
+            let text = match all().count() {
+                1 => "every claim held".to_owned(),
+                runs => format!("every claim held in each of {runs} runs"),
+            };
+            (RunVerdict::Pass, text)
+        }
+    }
+}
+
+/// The rest of that sentence: what was not tested, and how many runs `overloaded` the host.
+pub(super) fn qualifications(comparison: &DetailedComparison, overloaded: usize) -> String {
+    let cells = comparison.scenarios.iter().flat_map(|it| &it.cells);
+    let untested = cells.filter(|it| it.outcome == Outcome::NotTested).count() as u64;
+    let mut runs = comparison
+        .runs
+        .iter()
+        .chain(comparison.scenarios.iter().flat_map(|it| &it.runs));
+    let mut text = match untested {
+        1.. => format!("; not tested: {}", output::plural(untested, "cell")),
+        0 if comparison.verdict != RunVerdict::Pass => String::new(),
+        0 if runs.clone().all(|it| it.faults_scheduled == 0) => {
+            "; there were no faults: to compare behavior under faults, add --nemesis partition".to_owned()
+        }
+        0 if runs.all(|it| it.verdict == RunVerdict::Pass) => {
+            ", and every fault is verified to have taken effect".to_owned()
+        }
+        0 => String::new(),
+    };
+    if overloaded > 0 {
+        text += &format!(
+            "; the host was overloaded in {}, whose timings are unreliable: lower --rate, or stop other programs",
+            output::plural(overloaded as u64, "run")
+        );
+    }
+    text
+}

@@ -1,0 +1,162 @@
+//! The results of one scenario, over all systems and repetitions.
+
+use splitbrain_reports::comparison::{Outcome, Run};
+use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_runner::history::read_nemesis;
+
+use super::cells::{Finished, Observation};
+use super::definition::Scenario;
+use super::plan::{Group, Subject};
+use crate::check::RunHistory;
+use crate::compare::child_run::ChildRun;
+use crate::compare::plan::PlannedRun;
+use crate::executor::Stored;
+use crate::failure::{Failure, Result};
+use crate::output;
+use crate::store::{ComparisonFolder, RunFolder};
+use crate::verdict::evidence::TRIGGERS_FIRED;
+
+/// One column of the matrix.
+pub(in crate::compare) struct Column {
+    pub(in crate::compare) scenario: Scenario,
+    observations: Vec<Observation>,
+    pub(super) runs: Vec<Run>,
+    /// The runs that count for the verdict. The others were repeated, or show only that the system cannot run the scenario.
+    pub(in crate::compare) counted: Vec<Run>,
+    /// The runs that lack evidence and have no finding. A repetition that passes closes their gaps.
+    with_gaps: Vec<Run>,
+    /// Whether a signal kept one of its runs from starting.
+    pub(in crate::compare) is_interrupted: bool,
+    /// How many of its runs overloaded the host.
+    pub(in crate::compare) overloaded: usize,
+}
+
+impl Column {
+    pub(super) fn new(scenario: Scenario) -> Self {
+        Self {
+            scenario,
+            observations: Vec::new(),
+            runs: Vec::new(),
+            counted: Vec::new(),
+            with_gaps: Vec::new(),
+            is_interrupted: false,
+            overloaded: 0,
+        }
+    }
+
+    /// What it showed about a read mode of the system with this label.
+    pub(in crate::compare) fn observation(&self, label: &str, read_mode: &str) -> Option<&Observation> {
+        let mut observations = self.observations.iter();
+        observations.find(|it| it.cell.contestant == label && it.cell.read_mode == read_mode)
+    }
+
+    pub(super) fn skip(&mut self, label: &str, group: &Group, reason: &str) {
+        for mode in group {
+            self.record(Observation::not_tested(label, mode.name, reason));
+        }
+    }
+
+    /// Keeps the stronger evidence of two runs: a violation, then another anomaly, then any test. A complete
+    /// measurement is kept from either.
+    fn record(&mut self, mut new: Observation) {
+        let rank = |it: &Observation| {
+            (
+                it.cell.outcome == Outcome::Violation,
+                it.cell.refuted.is_some(),
+                it.cell.outcome != Outcome::NotTested,
+            )
+        };
+        let is_same = |it: &&mut Observation| {
+            (&it.cell.contestant, &it.cell.read_mode) == (&new.cell.contestant, &new.cell.read_mode)
+        };
+        match self.observations.iter_mut().find(is_same) {
+            Some(known) => {
+                if rank(known) < rank(&new) {
+                    std::mem::swap(known, &mut new);
+                }
+                if known.is_missed && !new.is_missed && new.cell.outcome != Outcome::NotTested {
+                    (known.cell.costs, known.cell.isolations) = (new.cell.costs, new.cell.isolations);
+                    known.cell.overloaded = new.cell.overloaded;
+                }
+                known.is_missed &= new.is_missed;
+            }
+            None => self.observations.push(new),
+        }
+    }
+
+    /// Whether another run may test a read mode of the group that is not tested yet.
+    pub(super) fn needs_repetition(&self, label: &str, group: &Group) -> bool {
+        group
+            .iter()
+            .any(|mode| self.observation(label, mode.name).is_some_and(|it| it.is_missed))
+    }
+
+    pub(super) fn add(
+        &mut self,
+        subject: &Subject<'_>,
+        (planned, group): (&PlannedRun, &Group),
+        child: &ChildRun,
+        directory: &ComparisonFolder,
+    ) {
+        let label = subject.entrant.label();
+        let mut run = child.summary(&label, &planned.test, directory);
+        let stored = child.stored.as_ref().zip(run.report.as_deref());
+        match stored.map(|(stored, report)| self.observe(subject, (planned, group), stored, report)) {
+            Some(Ok(observations)) => observations.into_iter().for_each(|it| self.record(it)),
+            Some(Err(failure)) if run.verdict < RunVerdict::HarnessError => {
+                (run.verdict, run.reason) = (RunVerdict::HarnessError, failure.to_string());
+                self.skip(&label, group, &run.reason);
+            }
+            _ => self.skip(&label, group, &run.reason),
+        }
+        run.reason
+            .insert_str(0, &format!("scenario {}: ", self.scenario.name()));
+        if run.verdict != RunVerdict::Pass {
+            output::note(&format!("  {}", run.reason));
+        }
+        let results = child.stored.as_ref().map(|it| &it.results);
+        self.overloaded += usize::from(results.is_some_and(|it| it.overloaded));
+        let has_only_gaps =
+            run.verdict == RunVerdict::Unknown && results.is_some_and(|it| it.assessment.findings.is_empty());
+        if run.verdict == RunVerdict::Pass {
+            self.counted
+                .retain(|it| !self.with_gaps.contains(it) || it.command != run.command);
+        }
+        if !(has_only_gaps && results.is_some_and(is_unavailable)) {
+            self.counted.push(run.clone());
+        }
+        self.with_gaps.extend(has_only_gaps.then(|| run.clone()));
+        self.runs.push(run);
+    }
+
+    fn observe(
+        &self,
+        subject: &Subject<'_>,
+        (planned, group): (&PlannedRun, &Group),
+        stored: &Stored,
+        report: &str,
+    ) -> Result<Vec<Observation>> {
+        let directory = RunFolder::open(&stored.directory)?;
+        let read = RunHistory::read(&planned.test, &directory.history());
+        let finished = Finished {
+            scenario: self.scenario,
+            label: &subject.entrant.label(),
+            test: &planned.test,
+            results: &stored.results,
+            history: &read.map_err(|error| Failure::host(error.to_string()))?.history,
+            is_routed: subject.entrant.system.properties().driver.routes_requests(),
+            events: &read_nemesis(&directory.nemesis())?,
+            directory: &stored.directory,
+            report,
+        };
+        finished.observations(subject, group)
+    }
+}
+
+/// Whether a run lacks only the writes that were to end a fault. A correct system may be unavailable during one, but on an
+/// overloaded host the cause is unknown.
+fn is_unavailable(results: &RunResults) -> bool {
+    let gaps = &results.assessment.gaps;
+    let is_complete = results.faults.len() == results.faults_scheduled && !results.overloaded;
+    is_complete && !gaps.is_empty() && gaps.iter().all(|it| it.name == TRIGGERS_FIRED)
+}

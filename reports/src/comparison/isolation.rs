@@ -1,0 +1,112 @@
+//! What a node serves while it is cut off from all others for longer than the timeouts of its system.
+
+use serde::{Deserialize, Serialize};
+
+use super::results::Slots;
+use crate::read_cost::Role;
+
+/// The reads of one mode at one isolated node. Times are in milliseconds from the start of the partition.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Isolation {
+    /// The role of the node when the partition began.
+    pub role: Role,
+    /// How long it was isolated.
+    pub partition_ms: f64,
+    /// When the last successful read began, if there was one.
+    pub served_ms: Option<f64>,
+    /// The reads in the last third of the partition, and how many of them succeeded.
+    pub steady: Slots,
+    /// The times of some reads, each with its staleness. They include the stalest one.
+    pub staleness_ms: Vec<(f64, f64)>,
+}
+
+impl Isolation {
+    /// A partition without reads.
+    #[must_use]
+    pub fn new(role: Role, partition_ms: f64) -> Self {
+        Self {
+            role,
+            partition_ms,
+            served_ms: None,
+            steady: Slots::default(),
+            staleness_ms: Vec::new(),
+        }
+    }
+
+    pub(crate) fn stalest_ms(&self) -> f64 {
+        self.staleness_ms.iter().map(|(_, ms)| *ms).fold(0.0, f64::max)
+    }
+}
+
+/// How a read mode behaves in a minority, at the worst of its isolated nodes.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum Minority {
+    /// It served no read.
+    Never,
+    /// It stopped after this many milliseconds, which bounds its staleness.
+    Stops(f64),
+    /// It kept serving ever older data.
+    Unbounded,
+    /// It kept serving recent data, for example because the driver uses other nodes.
+    Fresh,
+}
+
+impl Minority {
+    pub(super) fn of(isolations: &[Isolation]) -> Option<Self> {
+        let mut serving = isolations.iter().filter(|it| it.steady.served > 0).peekable();
+        let served_ms = isolations.iter().filter_map(|it| it.served_ms).reduce(f64::max);
+        Some(match serving.peek().copied() {
+            _ if isolations.is_empty() => return None,
+            None => served_ms.map_or(Self::Never, Self::Stops),
+            Some(_) if serving.any(|it| it.stalest_ms() > it.partition_ms / 2.0) => Self::Unbounded,
+            Some(_) => Self::Fresh,
+        })
+    }
+
+    /// For how long it serves, in a word. The time is withheld if the host was overloaded.
+    #[must_use]
+    pub fn duration(self, is_overloaded: bool) -> String {
+        match self {
+            Self::Never => "0\u{a0}s".to_owned(),
+            Self::Stops(_) if is_overloaded => "stops".to_owned(),
+            Self::Stops(ms) => format!("{:.1}\u{a0}s", (ms / 100.0).ceil().max(1.0) / 10.0),
+            Self::Unbounded | Self::Fresh => "always".to_owned(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_worst_node_decides() {
+        let node = |served_ms: Option<f64>, served, stale_ms| Isolation {
+            served_ms,
+            steady: Slots { served, total: 9 },
+            staleness_ms: Vec::from_iter(served_ms.map(|at| (at, stale_ms))),
+            ..Isolation::new(Role::Follower, 6e3)
+        };
+        let (never, stops) = (node(None, 0, 0.0), node(Some(810.0), 0, 800.0));
+        assert_eq!(Minority::of(&[]), None);
+        assert_eq!(
+            Minority::of(&[never.clone(), never.clone()]),
+            Some(Minority::Never)
+        );
+        assert_eq!(
+            Minority::of(&[never, stops.clone()]),
+            Some(Minority::Stops(810.0))
+        );
+        assert_eq!(
+            Minority::of(&[stops, node(Some(5.9e3), 9, 5.8e3)]),
+            Some(Minority::Unbounded)
+        );
+        assert_eq!(Minority::of(&[node(Some(5.9e3), 9, 3.0)]), Some(Minority::Fresh));
+        assert_eq!(
+            [false, true].map(|it| Minority::Stops(810.0).duration(it)),
+            ["0.9\u{a0}s", "stops"]
+        );
+    }
+}
