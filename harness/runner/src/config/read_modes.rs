@@ -62,6 +62,17 @@ pub fn voids_trust_in_clocks(system: &dyn System, nemesis: &[FaultKind], options
         .any(|kind| kind.strikes_clocks() && (*kind != FaultKind::Drift || bound < DRIFT_PPM))
 }
 
+impl super::test_file::Test {
+    /// Whether its faults break an assumption of a checked claim. Only an explicit `--consistency` allows that.
+    pub(super) fn exceeds_assumptions(&self) -> bool {
+        let Ok(system) = self.system() else { return false };
+        let options = Vec::from_iter(self.options.iter().map(|(name, value)| format!("{name}={value}")));
+        let mut trusting = system.read_modes().iter().filter(|it| it.trusts_clocks);
+        trusting.any(|mode| self.read_modes.iter().any(|it| it.name == mode.name))
+            && voids_trust_in_clocks(system, &self.nemesis, &options)
+    }
+}
+
 /// The read modes whose claims do not depend on clocks.
 pub(super) fn without_trust_in_clocks(
     modes: Vec<&'static ReadModeInfo>,

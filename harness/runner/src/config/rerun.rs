@@ -94,7 +94,8 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
         let modes: Vec<&str> = test.read_modes.iter().map(|mode| mode.name.as_str()).collect();
         add("read-mode", modes.join(","));
     }
-    if let Some(mode) = test.read_modes.iter().find(|mode| mode.claim_overridden) {
+    let overridden = test.read_modes.iter().find(|mode| mode.claim_overridden);
+    if let Some(mode) = overridden.or(test.read_modes.first().filter(|_| test.exceeds_assumptions())) {
         add("claim", test.full_claim(mode));
     }
     if let Some(availability) = test.availability {
