@@ -109,9 +109,13 @@ impl Impairer {
         }
     }
 
-    /// Delays and counts all packets from `sources` from now on. The first call must precede all effects.
+    /// Delays and counts all packets from `sources` from now on. The first call must precede all effects. A later
+    /// one fails if the thread has.
     pub(crate) fn set_latency(&self, sources: Vec<Ipv4Addr>, delay: Duration) -> Result<(), ImpairError> {
         let mut worker = lock(&self.worker);
+        if let Some(failed) = worker.take_if(|it| it.has_ended()) {
+            failed.stop().map_err(ImpairError::Queue)?;
+        }
         if worker.is_none() {
             *worker = Some(self.start_worker().map_err(ImpairError::Queue)?);
             Firewall::find()?.add_permanent_queue(&self.namespace, QUEUE, &self.peers)?;

@@ -80,6 +80,10 @@ impl Worker {
         self.join()
     }
 
+    pub(super) fn has_ended(&self) -> bool {
+        self.thread.as_ref().is_none_or(JoinHandle::is_finished)
+    }
+
     fn request_stop(&self) {
         self.stop.store(true, Ordering::SeqCst);
         // This fails only if the thread has ended, or has wakeups pending.

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use super::results::Slots;
 use crate::read_cost::Role;
 
+/// A node has served until the end if it did after this share of the partition. Its reads are not continuous.
+const END_SHARE: f64 = 0.85;
+
 /// The reads of one mode at one isolated node. Times are in milliseconds from the start of the partition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -34,15 +37,14 @@ impl Isolation {
         }
     }
 
-    pub(crate) fn stalest_ms(&self) -> f64 {
+    fn stalest_ms(&self) -> f64 {
         self.staleness_ms.iter().map(|(_, ms)| *ms).fold(0.0, f64::max)
     }
 }
 
 /// How a read mode behaves in a minority, at the worst of its isolated nodes.
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
-pub enum Minority {
+pub(super) enum Minority {
     /// It served no read.
     Never,
     /// It stopped after this many milliseconds, which bounds its staleness.
@@ -55,7 +57,10 @@ pub enum Minority {
 
 impl Minority {
     pub(super) fn of(isolations: &[Isolation]) -> Option<Self> {
-        let mut serving = isolations.iter().filter(|it| it.steady.served > 0).peekable();
+        let mut serving = isolations
+            .iter()
+            .filter(|it| it.served_ms > Some(it.partition_ms * END_SHARE))
+            .peekable();
         let served_ms = isolations.iter().filter_map(|it| it.served_ms).reduce(f64::max);
         Some(match serving.peek().copied() {
             _ if isolations.is_empty() => return None,
@@ -66,13 +71,12 @@ impl Minority {
     }
 
     /// For how long it serves, in a word. The time is withheld if the host was overloaded.
-    #[must_use]
-    pub fn duration(self, is_overloaded: bool) -> String {
+    pub(super) fn duration(self, partition_ms: f64, is_overloaded: bool) -> String {
         match self {
             Self::Never => "0\u{a0}s".to_owned(),
             Self::Stops(_) if is_overloaded => "stops".to_owned(),
             Self::Stops(ms) => format!("{:.1}\u{a0}s", (ms / 100.0).ceil().max(1.0) / 10.0),
-            Self::Unbounded | Self::Fresh => "always".to_owned(),
+            Self::Unbounded | Self::Fresh => format!(">{}\u{a0}s", (partition_ms / 1e3).floor()),
         }
     }
 }
@@ -92,6 +96,10 @@ mod tests {
         let (never, stops) = (node(None, 0, 0.0), node(Some(810.0), 0, 800.0));
         assert_eq!(Minority::of(&[]), None);
         assert_eq!(
+            Minority::of(&[node(Some(4.5e3), 2, 4.4e3)]),
+            Some(Minority::Stops(4.5e3))
+        );
+        assert_eq!(
             Minority::of(&[never.clone(), never.clone()]),
             Some(Minority::Never)
         );
@@ -105,7 +113,7 @@ mod tests {
         );
         assert_eq!(Minority::of(&[node(Some(5.9e3), 9, 3.0)]), Some(Minority::Fresh));
         assert_eq!(
-            [false, true].map(|it| Minority::Stops(810.0).duration(it)),
+            [false, true].map(|it| Minority::Stops(810.0).duration(6e3, it)),
             ["0.9\u{a0}s", "stops"]
         );
     }

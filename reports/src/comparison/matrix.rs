@@ -9,6 +9,7 @@ use super::scenarios::{Cell, Outcome};
 use crate::counterexample::{self, Shows};
 use crate::page::href;
 use crate::report::Span;
+use crate::results::Counterexample;
 
 /// A cell of the matrix.
 pub(super) struct CellView<'a> {
@@ -111,7 +112,11 @@ impl Cell {
     pub fn goes_back(&self) -> bool {
         match self.class() {
             // Earlier releases also used this name for the reads of different clients.
-            Some(AnomalyClass::NonMonotonicReads) => self.refuted.as_deref().is_some_and(is_session_model),
+            Some(AnomalyClass::NonMonotonicReads) => {
+                self.refuted.as_deref().is_some_and(is_session_model)
+                    || self.outcome == Outcome::Violation
+                        && self.example.as_ref().is_some_and(|it| has_one_reader(&it.ops))
+            }
             Some(AnomalyClass::OwnWriteUnseen | AnomalyClass::SessionOrderViolation) => true,
             _ => false,
         }
@@ -131,6 +136,16 @@ impl Cell {
             _ => self.goes_back(),
         }
     }
+}
+
+fn has_one_reader(example: &Counterexample) -> bool {
+    let mut readers = example
+        .ops
+        .iter()
+        .filter(|op| op.text.starts_with("read"))
+        .map(|op| op.process);
+    let first = readers.next();
+    readers.all(|it| Some(it) == first)
 }
 
 pub(super) fn is_session_model(name: &str) -> bool {

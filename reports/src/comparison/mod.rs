@@ -12,7 +12,7 @@ mod scenarios;
 mod summary;
 
 pub use detailed::{DetailedComparison, RowDetails};
-pub use isolation::{Isolation, Minority};
+pub use isolation::Isolation;
 pub use matrix::model_held;
 pub use overall::{Mode, modes};
 pub use page::{comparison_page, detailed_comparison_page};

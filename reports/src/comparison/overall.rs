@@ -5,8 +5,8 @@ use splitbrain_checker::consistency::Consistency;
 use super::detailed::{DetailedComparison, RowDetails};
 use super::isolation::{Isolation, Minority};
 use super::results::{Row, SLOTS_MIN, Slots};
-use super::scenarios::Outcome;
-use crate::read_cost::ReadCost;
+use super::scenarios::{Outcome, Scenario};
+use crate::read_cost::{ReadCost, Role};
 use crate::results::ClaimVerdict;
 
 /// One read mode of one contestant, whatever the cluster.
@@ -18,11 +18,12 @@ pub struct Mode<'a> {
     pub read_mode: &'a str,
     /// The model that it claims.
     pub claim: &'a str,
-    /// Whether that claim assumes that the drift of the clocks is bounded.
+    /// Whether that claim assumes that the drift of the clocks is bounded, or a scenario has shown that it does.
     pub trusts_clocks: bool,
     /// What a read costs in each role.
     pub costs: &'a [ReadCost],
     pub(crate) isolations: &'a [Isolation],
+    has_long_partition: bool,
     /// Whether the host was overloaded during its long partition, and under its random faults.
     is_partition_overloaded: bool,
     pub(super) is_overloaded: bool,
@@ -50,7 +51,12 @@ impl<'a> Mode<'a> {
         let mut cells = cells.filter(|it| it.contestant == row.contestant && it.read_mode == row.read_mode);
         let isolated = cells.clone().find(|it| !it.isolations.is_empty());
         Self {
-            trusts_clocks: details.trusts_clocks,
+            trusts_clocks: details.trusts_clocks
+                || cells.clone().any(|it| it.outcome == Outcome::AssumptionBroken),
+            has_long_partition: comparison
+                .scenarios
+                .iter()
+                .any(|it| it.name == Scenario::LONG_PARTITION),
             costs: cells.find(|it| !it.costs.is_empty()).map_or(&[], |it| &it.costs),
             isolations: isolated.map_or(&[], |it| &it.isolations),
             is_partition_overloaded: isolated.is_some_and(|it| it.overloaded),
@@ -88,21 +94,40 @@ impl<'a> Mode<'a> {
     /// For how long an isolated node serves it, in a word; none without a long partition.
     #[must_use]
     pub fn serves_alone(&self) -> Option<String> {
-        Some(self.minority()?.duration(self.is_partition_overloaded))
+        let partition_ms = self
+            .isolations
+            .iter()
+            .map(|it| it.partition_ms)
+            .reduce(f64::min)?;
+        Some(
+            self.minority()?
+                .duration(partition_ms, self.is_partition_overloaded),
+        )
     }
 
-    /// Its availability in a minority: late in the long partition, or else under the random faults if they measured enough.
+    /// Its availability in a minority: late in the long partition, or without one, under the random faults if they measured enough.
     pub(super) fn availability(&self) -> Option<Slots> {
         let steady = self.isolations.iter().map(|it| it.steady).reduce(|a, b| a + b);
-        steady.or(Some(self.without_quorum).filter(|it| it.total >= SLOTS_MIN && !self.is_overloaded))
+        // The two are not comparable, so all modes get the same.
+        match self.has_long_partition {
+            true => steady,
+            false => Some(self.without_quorum).filter(|it| it.total >= SLOTS_MIN && !self.is_overloaded),
+        }
     }
 
-    /// One of the [figures](ReadCost::figures) of its costs: `1/2` at the leader and at a follower, or one for all roles.
+    /// The [figures](ReadCost::figures) of its costs, each as `1–2` for the leader and a follower, or one for both.
     #[must_use]
-    pub fn cost(&self, figure: usize) -> Option<String> {
-        let mut figures = Vec::from_iter(self.costs.iter().map(|it| it.figures()[figure].clone()));
-        figures.dedup();
-        (!figures.is_empty()).then(|| figures.join("/"))
+    pub fn cost(&self) -> Option<[String; 3]> {
+        let (first, last) = (self.costs.first()?, self.costs.last()?);
+        let follower = match last.role {
+            Role::Leader => ReadCost::new(self.read_mode, Role::Follower).figures(),
+            _ => last.figures(),
+        };
+        let mut figures = first.figures();
+        for (figure, other) in figures.iter_mut().zip(follower).filter(|(a, b)| *a != b) {
+            *figure += &format!("–{other}");
+        }
+        Some(figures)
     }
 
     fn add(&mut self, other: Self) {

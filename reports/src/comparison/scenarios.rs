@@ -27,6 +27,8 @@ pub struct Scenario {
 impl Scenario {
     /// The name of the column that summarizes the runs under the shared random faults. It has no runs of its own.
     pub const RANDOM: &str = "random";
+    /// The name of the scenario whose cells have [`Cell::isolations`].
+    pub const LONG_PARTITION: &str = "long-partition";
     /// The name of the scenario that only measures the cost of reads. It is no column of the matrix.
     pub const READ_COST: &str = "read-cost";
 
@@ -61,30 +63,46 @@ impl DetailedComparison {
         })
     }
 
+    /// The cells that were not tested or lack the measurement of their scenario, each with the reason.
+    pub fn gaps(&self) -> impl Iterator<Item = (&Scenario, &Cell, &str)> {
+        let cells = self
+            .scenarios
+            .iter()
+            .flat_map(|scenario| scenario.cells.iter().map(move |cell| (scenario, cell)));
+        cells.filter_map(|(scenario, cell)| {
+            let is_unmeasured = match scenario.name.as_str() {
+                Scenario::LONG_PARTITION => cell.isolations.is_empty(),
+                Scenario::READ_COST => {
+                    cell.costs.is_empty() || cell.costs.iter().any(|it| it.round_trips.is_none())
+                }
+                _ => false,
+            };
+            let reason = match cell.outcome {
+                Outcome::NotTested => Some(cell.reason.as_str()),
+                _ => is_unmeasured.then_some("the measurement is incomplete"),
+            };
+            Some((scenario, cell, reason?))
+        })
+    }
+
     /// What was not tested and why, one sentence for each system and reason.
     #[must_use]
     pub fn untested(&self) -> Vec<String> {
         // By system and reason: the read modes and the scenarios.
         let mut groups: Vec<(_, [Vec<String>; 2])> = Vec::new();
-        for scenario in &self.scenarios {
-            for cell in scenario
-                .cells
+        for (scenario, cell, reason) in self.gaps() {
+            let key = (cell.contestant.as_str(), reason);
+            let position = groups
                 .iter()
-                .filter(|cell| cell.outcome == Outcome::NotTested)
-            {
-                let key = (cell.contestant.as_str(), cell.reason.as_str());
-                let position = groups
-                    .iter()
-                    .position(|(known, _)| *known == key)
-                    .unwrap_or_else(|| {
-                        groups.push((key, Default::default()));
-                        groups.len() - 1
-                    });
-                let items = [cell.read_mode.clone(), scenario.title.to_lowercase()];
-                for (known, item) in groups[position].1.iter_mut().zip(items) {
-                    if !known.contains(&item) {
-                        known.push(item);
-                    }
+                .position(|(known, _)| *known == key)
+                .unwrap_or_else(|| {
+                    groups.push((key, Default::default()));
+                    groups.len() - 1
+                });
+            let items = [cell.read_mode.clone(), scenario.title.to_lowercase()];
+            for (known, item) in groups[position].1.iter_mut().zip(items) {
+                if !known.contains(&item) {
+                    known.push(item);
                 }
             }
         }

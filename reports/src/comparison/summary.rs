@@ -83,7 +83,7 @@ impl<'a> Line<'a> {
                 true => "withheld".into(),
                 false => median([&mode].into_iter()).unwrap_or_else(|| "–".into()),
             },
-            cost: [0, 1, 2].map(|figure| mode.cost(figure).unwrap_or_else(|| "–".into())),
+            cost: mode.cost().unwrap_or_else(|| ["–"; 3].map(str::to_owned)),
             serves_alone: mode.serves_alone().unwrap_or_else(|| "–".into()),
             cut_off: match mode.availability() {
                 Some(slots) => whole_percent(slots),
@@ -127,7 +127,11 @@ fn sentences(comparison: &DetailedComparison, modes: &[Mode<'_>]) -> Vec<Sentenc
         }
     };
     say("Claims violated:", &broken, "");
-    say("Undecided:", &unsure, " The tables below give the reasons.");
+    say(
+        "Undecided:",
+        &unsure,
+        "  The tables of the report give the reasons.",
+    );
     if !comparison.tells_staleness() {
         let all = kept(|_| true);
         say("Claims satisfied:", &all, "");
@@ -164,7 +168,8 @@ fn cut_off(comparison: &DetailedComparison, reads: &[(&str, &[&Mode<'_>])]) -> O
     if let Some(first) = parts.first_mut() {
         first.push_str(" of the time");
     }
-    (!parts.is_empty()).then(|| Sentence {
+    let is_overloaded = modes(comparison).iter().any(|mode| mode.is_overloaded);
+    (!parts.is_empty() && !is_overloaded).then(|| Sentence {
         lead: "In a minority partition,",
         text: format!("nodes served {}.", list(&parts)),
     })

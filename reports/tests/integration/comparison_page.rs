@@ -408,7 +408,9 @@ fn the_summary_says_what_was_kept_and_at_what_price() {
     setting.updates[0].ok_cas = 0;
     assert_eq!(
         said(&all),
-        ["Undecided: raft (read-index). The tables below give the reasons. Median read latency: 2.1 ms."]
+        [
+            "Undecided: raft (read-index). The tables of the report give the reasons. Median read latency: 2.1 ms."
+        ]
     );
 }
 

@@ -17,7 +17,10 @@ use crate::units::Span;
 pub struct Latency(pub Span);
 
 #[derive(Deserialize)]
-#[serde(untagged, expecting = "a time such as \"20ms\", or a number of milliseconds")]
+#[serde(
+    untagged,
+    expecting = "a time such as \"20ms\", or a whole number of milliseconds"
+)]
 enum Written {
     Millis(u64),
     Text(String),
@@ -62,6 +65,7 @@ impl From<Latency> for String {
 /// What `--read-cost` measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
 pub enum CostScope {
     /// Round trips, bytes and disk syncs
     All,
@@ -82,6 +86,10 @@ impl Test {
     /// Whether all packets between its nodes pass through a queue.
     pub(crate) fn delays_packets(&self) -> bool {
         self.latency.is_some() || self.read_cost.is_some()
+    }
+
+    pub(crate) fn delay(&self) -> std::time::Duration {
+        self.latency.map(|it| it.0.0).unwrap_or_default()
     }
 
     pub(crate) fn counts_syncs(&self) -> bool {

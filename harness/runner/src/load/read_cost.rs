@@ -18,11 +18,14 @@ use crate::config::test_file::Test;
 use crate::workload::Request;
 use crate::workload::ops::Op;
 
-/// The delay between the nodes. It is far above the noise of a host, and far below usual election timeouts.
-const DELAY: Duration = Duration::from_millis(20);
-/// The number of reads without the delay, and with it.
+/// The delays between the nodes. They are far above the noise of a host, and far below usual election timeouts. A read
+/// that waits for a timer is unlikely to fit both.
+const DELAYS: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(30)];
+/// The number of reads without a delay, and with each.
 const READS: u32 = 50;
-const DELAYED_READS: usize = 8;
+const DELAYED_READS: usize = 5;
+/// How much the pause after each delayed read grows.
+const STAGGER: Duration = Duration::from_millis(7);
 /// How often the first read of a client may fail, for example because its session has expired.
 const WARM_UP_READS: usize = 3;
 /// How long the nodes get to finish the work of a read after its response.
@@ -78,7 +81,7 @@ pub(crate) async fn measure(
             costs.extend(probe.cost(client, ReadCost::new(mode, role)).await?);
         }
     }
-    probe.set_latency(test.latency.map(|it| it.0.0).unwrap_or_default())?;
+    probe.set_latency(test.delay())?;
     costs.sort_by_key(|cost| {
         (
             test.read_modes.iter().position(|it| it.name == cost.read_mode),
@@ -117,7 +120,7 @@ impl Probe<'_> {
             return Ok(None);
         }
         // The delayed packets of the previous measurement must not count.
-        time::sleep(2 * DELAY).await;
+        time::sleep(2 * DELAYS[1]).await;
         let (placement, cpu_wait) = ((self.view.leaders(), client.session.server()), CpuWait::begin());
         let (mut times, start, before) = (Vec::new(), Instant::now(), self.counters());
         for _ in 0..READS {
@@ -129,12 +132,23 @@ impl Probe<'_> {
         let (counted, seconds) = (self.counted_since(before), start.elapsed().as_secs_f64());
         let [bytes, syncs] =
             [0, 1].map(|at| (counted[at] as f64 - self.idle[at] * seconds).max(0.0) / f64::from(READS));
-        self.set_latency(DELAY)?;
-        let mut delayed = Vec::new();
-        while delayed.len() < DELAYED_READS
-            && let Some(time) = self.read(client).await?
-        {
-            delayed.push(time);
+        let (plain, mut estimates) = (lower_quartile(times), Vec::new());
+        for delay in DELAYS {
+            self.set_latency(delay)?;
+            let mut delayed = Vec::new();
+            while delayed.len() < DELAYED_READS
+                && let Some(time) = self.read(client).await?
+            {
+                delayed.push(time);
+                // Otherwise the reads could lock onto a periodic batch, whose wait would absorb the delay.
+                time::sleep(STAGGER * delayed.len() as u32).await;
+            }
+            let is_complete = delayed.len() == DELAYED_READS;
+            estimates.push(
+                is_complete
+                    .then(|| round_trips(plain, lower_quartile(delayed), delay))
+                    .flatten(),
+            );
         }
         let is_overloaded = cpu_wait
             .and_then(CpuWait::share)
@@ -150,9 +164,7 @@ impl Probe<'_> {
         // If not even the writes were synced, the data may be on a disk that is not observed.
         let nodes = self.cluster.network().nodes().len();
         cost.syncs = (self.cluster.syncs() > 0).then(|| (10.0 * syncs / nodes as f64).round() / 10.0);
-        if delayed.len() == DELAYED_READS {
-            cost.round_trips = round_trips(lower_quartile(times), lower_quartile(delayed));
-        }
+        cost.round_trips = estimates[0].filter(|_| estimates[0] == estimates[1]);
         Ok(Some(cost))
     }
 
@@ -188,8 +200,8 @@ fn lower_quartile(mut samples: Vec<Duration>) -> Duration {
 }
 
 /// The round trips of a read with these latencies, unless something other than the delay has changed them too.
-fn round_trips(plain: Duration, delayed: Duration) -> Option<f64> {
-    let hops = (delayed.as_secs_f64() - plain.as_secs_f64()) / DELAY.as_secs_f64();
+fn round_trips(plain: Duration, delayed: Duration, delay: Duration) -> Option<f64> {
+    let hops = (delayed.as_secs_f64() - plain.as_secs_f64()) / delay.as_secs_f64();
     ((hops - hops.round().abs()).abs() <= HOPS_ERROR_MAX).then(|| hops.round().abs() / 2.0)
 }
 
@@ -199,7 +211,7 @@ mod tests {
 
     #[test]
     fn only_a_whole_number_of_delays_gives_round_trips() {
-        let trips = |ms| round_trips(Duration::from_millis(30), Duration::from_millis(ms));
+        let trips = |ms| round_trips(Duration::from_millis(30), Duration::from_millis(ms), DELAYS[0]);
         assert_eq!(
             [28, 72, 91, 108].map(trips),
             [Some(0.0), Some(1.0), Some(1.5), Some(2.0)]

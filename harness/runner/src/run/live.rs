@@ -316,6 +316,12 @@ impl Stage<'_> {
         for source in sources.iter_mut().rev() {
             result = result.and(source.verify(self, &ending, after).await);
         }
+        if self.test.delays_packets() {
+            // This fails if packets have passed without their delay.
+            let is_intact = self.cluster.network().set_latency(self.test.delay());
+            result =
+                result.and(is_intact.map_err(|error| host("delaying the packets between the nodes", &error)));
+        }
         report_errors(&load, after).and(result)
     }
 

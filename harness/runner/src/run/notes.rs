@@ -33,6 +33,8 @@ pub(super) fn hints(test: &Test, recorded: &Recorded) -> Vec<String> {
     let has_failed = !recorded.deaths.is_empty() || recorded.after.load_start_ns.is_none();
     let mut hints = container::describe(test);
     hints.extend(missing_ids(test).filter(|_| has_failed));
+    let latency = test.latency.filter(|_| recorded.after.load_start_ns.is_none());
+    hints.extend(latency.map(|it| format!("hint: with --latency {it}, a round trip may exceed the timeouts of the system; lower it, or raise those")));
     hints.extend(
         recorded
             .deaths
@@ -110,6 +112,12 @@ pub(super) fn notes(
         format!("an in-doubt transaction was observed to hold its locks for up to {ms} ms, on {node}")
     }));
     notes.extend(after.read_costs.iter().map(|cost| format!("read cost of {cost}")));
+    if after.read_costs.iter().any(|it| it.round_trips.is_none()) {
+        notes.push("? is a cost that could not be measured: the host was overloaded, a read failed or waited for a timer, or the leader changed".to_owned());
+    }
+    if test.read_cost.is_some() && after.read_costs.is_empty() {
+        notes.push("the cost of reads was not measured, because that needs a cluster that has recovered and kept its claims".to_owned());
+    }
     notes.extend(capture::note(recorded.heard.as_ref()));
     let postponed = log.postponed();
     if !postponed.is_zero() && !test.schedule.events.is_empty() {

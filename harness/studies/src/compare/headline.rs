@@ -1,6 +1,6 @@
 //! The verdict of a comparison, and the sentence that says how far it can be trusted.
 
-use splitbrain_reports::comparison::{DetailedComparison, Outcome, Run};
+use splitbrain_reports::comparison::{DetailedComparison, Run};
 use splitbrain_reports::results::RunVerdict;
 
 use super::scenarios::Column;
@@ -56,8 +56,7 @@ pub(super) fn verdict(runs: &[Run], columns: &[Column], planned: usize) -> (RunV
 
 /// The rest of that sentence: what was not tested, and how many runs `overloaded` the host.
 pub(super) fn qualifications(comparison: &DetailedComparison, overloaded: usize) -> String {
-    let cells = comparison.scenarios.iter().flat_map(|it| &it.cells);
-    let untested = cells.filter(|it| it.outcome == Outcome::NotTested).count() as u64;
+    let untested = comparison.gaps().count() as u64;
     let mut runs = comparison
         .runs
         .iter()

@@ -15,7 +15,7 @@ pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
     let mut legend = Vec::new();
     if has_costs {
         table = table.number("trips").number("bytes").optional().number("sync");
-        legend.push("Cost of a read: round trips at the leader/a follower, bytes between nodes at a follower, and disk syncs per node.");
+        legend.push("Cost of a read: round trips (leader–follower), bytes between nodes (follower) and disk syncs per node.");
     }
     if has_partition {
         table = table.number("alone");
@@ -28,10 +28,16 @@ pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
             guarantee(mode),
             if mode.trusts_clocks { "clocks" } else { UNKNOWN }.to_owned(),
         ];
-        let bytes = mode.costs.last().map(|it| it.figures()[1].clone());
-        let costs = [mode.cost(0), bytes, mode.cost(2)]
-            .into_iter()
-            .filter(|_| has_costs);
+        let costs = mode
+            .cost()
+            .map_or([None, None, None], |[round_trips, bytes, syncs]| {
+                [
+                    Some(round_trips),
+                    bytes.rsplit('–').next().map(str::to_owned),
+                    Some(syncs),
+                ]
+            });
+        let costs = costs.into_iter().filter(|_| has_costs);
         let figures = costs.chain(has_partition.then(|| mode.serves_alone()));
         row.extend(figures.map(|it| it.unwrap_or_else(|| UNKNOWN.to_owned())));
         if std::mem::replace(&mut system, mode.contestant) != mode.contestant {

@@ -76,6 +76,17 @@ fn details(comparison: &DetailedComparison, width: usize) -> String {
             rows(comparison, setting).render(width)
         );
         text += &format!("{}\n", latencies(setting).render(width));
+        if setting
+            .rows
+            .iter()
+            .any(|row| comparison.details(setting, row).overloaded)
+        {
+            text += &paragraph(
+                "The host was overloaded, so these times and shares describe this machine.",
+                0,
+                width,
+            );
+        }
         for updates in &setting.updates {
             text += &format!(
                 "{}\n",

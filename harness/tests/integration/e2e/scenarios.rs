@@ -143,6 +143,8 @@ fn a_long_partition_bounds_the_staleness_of_zab_but_not_of_raft() {
 #[ignore = "slow; run make test-exhaustive"]
 fn no_measured_cost_contradicts_its_protocol() {
     let (comparison, ..) = compare("raft zab --scenario read-cost", 0);
+    let costs = comparison.scenarios[0].cells.iter().flat_map(|cell| &cell.costs);
+    assert!(costs.filter_map(|it| it.round_trips).count() > 0);
     for cell in &comparison.scenarios[0].cells {
         // The round trips at the leader and at a follower, and whether the read is written to the log.
         let (round_trips, is_logged) = match cell.read_mode.as_str() {
@@ -159,6 +161,18 @@ fn no_measured_cost_contradicts_its_protocol() {
             assert!(expected == 0.0 || cost.bytes != Some(0), "{cost}");
         }
     }
+}
+
+#[test]
+#[ignore = "slow; run make test-exhaustive"]
+fn a_lease_that_is_checked_under_clock_faults_keeps_its_option() {
+    let workspace = Workspace::new();
+    let command = "run raft --read-mode lease --consistency linearizable --nemesis clock:one-ahead --rate 100 --time-limit 2s";
+    workspace.command(command).output().unwrap();
+    assert_contains(
+        &workspace.read("store/latest/test.json"),
+        &["--consistency linearizable"],
+    );
 }
 
 #[test]

@@ -8,14 +8,14 @@ use splitbrain_checker::consistency::Consistency;
 use self::drawing::{Dot, Kind};
 use super::matrix::is_session_model;
 use super::results::{SLOT_MS, SLOTS_MIN, Slots};
-use super::scenarios::Outcome;
+
 use super::summary::{Line, Summary, names};
 use crate::format::{duration_ms, quantity};
 use crate::results::ClaimVerdict;
 
 /// How to read the chart.
 const CAPTION: &str = "Each mark is a read mode. The horizontal axis is its availability at a node that is partitioned from \
-     the majority: in the last third of the long partition, or else under the random faults. The vertical axis is the \
+     the majority: in the last third of the long partition, or without one, under the random faults. The vertical axis is the \
      strongest consistency model that held in every run and scenario. The labels show the round trips (RTT) at the leader \
      and at a follower, or else the median latency, and the share of stale reads under the random faults. A test cannot \
      prove a model, so a read mode may look stronger than it is.";
@@ -61,14 +61,15 @@ fn dot(line: &Line<'_>) -> Dot {
     };
     let is_better_than_its_claim =
         kind == Kind::Kept && mode.is_linearizable() && mode.claim != Consistency::Linearizable.name();
-    let needs_clocks =
-        mode.trusts_clocks || (line.cells.iter()).any(|view| view.cell.outcome == Outcome::AssumptionBroken);
+
     let is_per_connection = mode.held.as_deref().is_some_and(is_session_model) && !mode.clients_moved;
     let details = [
         judged,
-        needs_clocks.then(|| "if drift is bounded".to_owned()),
+        mode.trusts_clocks.then(|| "if drift is bounded".to_owned()),
         is_per_connection.then(|| "per connection".to_owned()),
-        mode.cost(0)
+        mode.cost()
+            .map(|[round_trips, ..]| round_trips)
+            .filter(|it| !it.contains('?'))
             .map(|it| format!("{it} RTT"))
             .or((mode.reads > 0 && !mode.is_overloaded).then(|| line.median.clone())),
         (mode.is_linearizable() && !mode.is_fully_tested).then(|| "not fully tested".to_owned()),
@@ -81,7 +82,7 @@ fn dot(line: &Line<'_>) -> Dot {
         median_ms: mode.median_ms.0,
         kind,
         title: format!(
-            "{name} claims {}, and was available {} of the time in a minority partition",
+            "{name} claims {}, and its availability in a minority partition was {}",
             mode.claim, line.cut_off
         ),
         details: details.into_iter().flatten().collect::<Vec<_>>().join(", "),

@@ -11,10 +11,10 @@ use crate::comparison::Mode;
 use crate::format::shorten;
 use crate::read_cost::Role;
 
-const CAPTION: &str = "Each line is a read mode that returned stale data, and ends at its last successful read. Staleness is \
+const CAPTION: &str = "Each line is a read mode that the node served, and ends at its last successful read. Staleness is \
                        bounded if the line ends before the partition does.";
 
-/// A plot for each role in which a node served stale reads.
+/// A plot for each role in which a node served reads.
 pub(crate) fn plots(modes: &[Mode<'_>]) -> Vec<Plot> {
     [
         (
@@ -38,7 +38,7 @@ fn draw(modes: &[Mode<'_>], role: Role) -> Option<String> {
     let (mut lines, mut legend, mut seconds) = (Vec::new(), Vec::new(), 0.0_f64);
     for (row, mode) in modes.iter().enumerate() {
         let mut isolations = mode.isolations.iter();
-        let Some(isolation) = isolations.find(|it| it.role == role && it.stalest_ms() > 0.0) else {
+        let Some(isolation) = isolations.find(|it| it.role == role && !it.staleness_ms.is_empty()) else {
             continue;
         };
         let (shape, color) = style(row);
@@ -56,7 +56,7 @@ fn draw(modes: &[Mode<'_>], role: Role) -> Option<String> {
         .flat_map(|(.., points)| points)
         .map(|it| it.1)
         .reduce(f64::max)?;
-    let sheet = Sheet::new(HEIGHT, Axis::time(seconds), Axis::linear(stalest, " s"));
+    let sheet = Sheet::new(HEIGHT, Axis::time(seconds), Axis::linear(stalest.max(1.0), " s"));
     Some(frame::draw_on(&sheet, &legend, |chart| {
         for (shape, color, points) in &lines {
             chart.draw_series([PathElement::new(points.clone(), color.stroke_width(2))])?;

@@ -157,9 +157,8 @@ impl Builder<'_> {
         });
         let network = network.with_workloads(workloads?.into_iter().map(Node).collect());
         if test.delays_packets() {
-            let delay = test.latency.map(|it| it.0.0).unwrap_or_default();
             network
-                .set_latency(delay)
+                .set_latency(test.delay())
                 .map_err(|error| host("delaying the packets between the nodes", &error))?;
         }
         let polled = match test.is_driverless() {

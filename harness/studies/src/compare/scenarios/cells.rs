@@ -116,7 +116,10 @@ impl Finished<'_> {
             Some((model, found))
         });
         let mut cell = Cell::not_tested(self.label, &claim.read_mode, &claim.reason);
-        self.add_measurements(&mut cell, &ordered.history, id, info);
+        if self.inconclusive(index).is_none() {
+            self.add_measurements(&mut cell, &ordered.history, id, info);
+        }
+        cell.overloaded = self.results.overloaded;
         let is_tested = self.is_tested(&cell, id, info);
         if refutation.is_none() && !is_violated {
             if let Some(reason) = self.inconclusive(index) {
@@ -197,7 +200,6 @@ impl Finished<'_> {
             .filter(|it| it.read_mode == cell.read_mode)
             .cloned()
             .collect();
-        cell.overloaded = self.results.overloaded;
         if self.scenario != Scenario::LongPartition {
             return;
         }
@@ -207,7 +209,7 @@ impl Finished<'_> {
                 None if info.asked == Asked::Observers => Role::Observer,
                 None => Role::Follower,
             };
-            isolation::observe(&episode, mode, role)
+            isolation::observe(&episode, mode, role, self.results.failovers > Some(0))
         };
         // The node that was not observed might have kept serving.
         let all: Option<Vec<Isolation>> = self.episodes(history).map(observe).collect();
@@ -220,7 +222,11 @@ impl Finished<'_> {
     fn is_tested(&self, cell: &Cell, mode: ReadModeId, info: &ReadModeInfo) -> bool {
         match self.scenario {
             Scenario::ReadCost => {
-                !cell.costs.is_empty() && cell.costs.iter().all(|it| it.round_trips.is_some())
+                let needs_leader = self.results.failovers.is_some() && info.asked == Asked::Voters;
+                cell.costs
+                    .first()
+                    .is_some_and(|it| it.role == Role::Leader || !needs_leader)
+                    && cell.costs.iter().all(|it| it.round_trips.is_some())
             }
             Scenario::LongPartition => !cell.isolations.is_empty(),
             _ => self

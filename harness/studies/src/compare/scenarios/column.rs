@@ -62,6 +62,7 @@ impl Column {
         let rank = |it: &Observation| {
             (
                 it.cell.outcome == Outcome::Violation,
+                it.cell.goes_back(),
                 it.cell.refuted.is_some(),
                 it.cell.outcome != Outcome::NotTested,
             )
@@ -79,6 +80,9 @@ impl Column {
                     known.cell.overloaded = new.cell.overloaded;
                 }
                 known.is_missed &= new.is_missed;
+                if let Some((held, also)) = known.held.as_mut().zip(new.held) {
+                    held.retain(|model| also.contains(model));
+                }
             }
             None => self.observations.push(new),
         }

@@ -55,21 +55,31 @@ impl<'a> Episode<'a> {
 
     /// If the target led at `start_ns`, the last time at which it was seen to still lead.
     pub(super) fn led_until(&self, start_ns: u64) -> Option<u64> {
-        let mut until = None;
+        let (mut until, mut leads) = (None, false);
         for event in self.events {
             match event {
                 NemesisEvent::Node { time, node, role, .. } if self.is_target(node) => match role.as_str() {
-                    "leader" if *time <= start_ns || until.is_some() => until = Some(*time),
+                    "leader" if *time <= start_ns || until.is_some() => (until, leads) = (Some(*time), true),
                     // A poll can time out, or find the node paused.
-                    "unknown" | "paused" => {}
-                    _ if *time <= start_ns => until = None,
+                    "unknown" | "paused" => leads = false,
+                    _ if *time <= start_ns => (until, leads) = (None, false),
                     _ => break,
                 },
-                NemesisEvent::Seen { time, node } if self.is_target(node) => until = until.map(|_| *time),
+                NemesisEvent::Seen { time, node } if leads && self.is_target(node) => until = Some(*time),
                 _ => {}
             }
         }
         until
+    }
+
+    /// When the target first reported a role after `start_ns`.
+    fn first_role_ns(&self, start_ns: u64) -> Option<u64> {
+        self.events.iter().find_map(|event| match event {
+            NemesisEvent::Node { time, node, role, .. } if *time >= start_ns && self.is_target(node) => {
+                (!matches!(role.as_str(), "down" | "unknown" | "paused")).then_some(*time)
+            }
+            _ => None,
+        })
     }
 
     /// Whether a read of this mode could have shown the weakness that the scenario targets.
@@ -107,14 +117,21 @@ impl<'a> Episode<'a> {
                 })
             }
             // Only a lease that still looks valid lets such a read succeed.
-            Scenario::StalledClock if trusts_clocks => reads.any(|op| op.outcome == Outcome::Ok),
+            Scenario::StalledClock if trusts_clocks => {
+                reads.any(|op| op.outcome == Outcome::Ok && op.end_ns() < end_ns)
+            }
             Scenario::IdleLeader | Scenario::StalledClock => {
                 let until = self.led_until(first.start);
                 reads.any(|op| Some(op.invoked_ns) < until)
             }
             Scenario::PausedLeader => reads.any(|op| (op.invoked_ns..op.end_ns()).contains(&first.end)),
-            // The first half of the remaining partition is as long as the start of the cluster took.
-            Scenario::Restart => reads.any(|op| op.invoked_ns >= first.end.midpoint(end_ns)),
+            Scenario::Restart => {
+                let running_ns = self.first_role_ns(first.end).unwrap_or(u64::MAX);
+                reads.any(|op| {
+                    op.invoked_ns >= running_ns
+                        || op.invoked_ns >= first.end && op.outcome == Outcome::Ok && op.end_ns() < end_ns
+                })
+            }
             Scenario::LongPartition | Scenario::ReadCost => reads.next().is_some(),
         }
     }
@@ -183,8 +200,8 @@ mod tests {
             role: role.into(),
             term: 1,
         };
-        let seen = NemesisEvent::Seen {
-            time: 150,
+        let seen = |time| NemesisEvent::Seen {
+            time,
             node: "n1".into(),
         };
         let episode = Episode {
@@ -192,8 +209,10 @@ mod tests {
             is_routed: true,
             events: &[
                 role(10, "leader"),
-                seen,
-                role(180, "follower"),
+                seen(150),
+                role(155, "unknown"),
+                seen(175),
+                role(250, "follower"),
                 role(400, "leader"),
             ],
             faults: &[fault(200), fault(300)],
@@ -254,6 +273,10 @@ mod tests {
             true,
             &[write(110..120), read(160..170)]
         ));
+        assert!(
+            !is_tested(Scenario::StalledClock, true, &[write(110..120), read(160..310)]),
+            "it waited for the heal"
+        );
     }
 
     #[test]

@@ -40,6 +40,8 @@ pub(super) struct Script {
     pub(super) replica: String,
     /// Whether the leader has clients, and another node can take over.
     pub(super) has_failover: bool,
+    /// Whether the leader has clients.
+    pub(super) has_leader: bool,
     /// How often to depose the leader. Whether it then serves a stale read depends on a race.
     pub(super) failovers: usize,
     /// How many writes the other nodes must acknowledge before a fault ends.
@@ -98,9 +100,9 @@ impl Scenario {
                  the leader is restarted next.",
             ],
             Self::LongPartition => [
-                "long-partition",
+                splitbrain_reports::comparison::Scenario::LONG_PARTITION,
                 "Long partition",
-                "A follower is isolated for several failover times. If the system fails over, the leader is isolated next.",
+                "A follower is isolated for several failover times, and then the leader.",
             ],
             Self::ReadCost => [
                 splitbrain_reports::comparison::Scenario::READ_COST,
@@ -159,7 +161,9 @@ impl Scenario {
     fn targets(self, script: &Script) -> Vec<&str> {
         match self.needs_failover() {
             true => vec![LEADER; script.failovers],
-            false if script.has_failover => vec![&script.replica, LEADER],
+            false if script.has_failover || script.has_leader && self == Self::LongPartition => {
+                vec![&script.replica, LEADER]
+            }
             false => vec![&script.replica],
         }
     }

@@ -18,13 +18,21 @@ fn millis(ns: u64) -> f64 {
 
 /// The reads of a mode at the target of an episode. Returns `None` unless the last third of the partition has both reads there
 /// and writes elsewhere, because only that shows a steady state.
-pub(super) fn observe(episode: &Episode<'_>, mode: ReadModeId, role: Role) -> Option<Isolation> {
+pub(super) fn observe(
+    episode: &Episode<'_>,
+    mode: ReadModeId,
+    role: Role,
+    has_failover: bool,
+) -> Option<Isolation> {
     let partition = episode.partition_ns();
     let length_ns = episode.faults[0]
         .stop_ns
         .map(|_| partition.end.saturating_sub(partition.start))?;
     let steady_ns = partition.end - length_ns / 3;
-    episode.written_ns(steady_ns)?;
+    // Without a successor, nobody can write while the leader is isolated.
+    if role != Role::Leader || has_failover {
+        episode.written_ns(steady_ns)?;
+    }
     let mut isolation = Isolation::new(role, millis(length_ns));
     // A read that ends after the partition may have been served by a node that had rejoined.
     let reads = episode

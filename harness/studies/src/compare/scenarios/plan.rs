@@ -74,7 +74,12 @@ impl Subject<'_> {
             let fits = |group: &&mut Group| match scenario {
                 // The reads of another mode may go through the log, and the leader would not be idle.
                 Scenario::IdleLeader => false,
-                Scenario::StalledClock if group[0].trusts_clocks != mode.trusts_clocks => false,
+                Scenario::StalledClock
+                    if self.breaks_assumption(scenario, group[0])
+                        != self.breaks_assumption(scenario, mode) =>
+                {
+                    false
+                }
                 Scenario::PausedLeader if is_linearizable(group[0]) != is_linearizable(mode) => false,
                 _ => group[0].asked == mode.asked,
             };
@@ -212,7 +217,8 @@ impl Subject<'_> {
             name: Some(name),
             store: Some(test.store.clone()),
             writes_avoid_faults: Some(true),
-            speed: Some(test.speed),
+            // Acceleration would shrink the delay to the noise of the host.
+            speed: (!is_cost).then_some(test.speed),
             ..TestOptions::default()
         };
 
@@ -245,6 +251,7 @@ impl Subject<'_> {
                 named(voters)
             },
             has_failover,
+            has_leader: properties.has_leader && !on_observers,
             failovers: if failover > Some(SLOW_FAILOVER) {
                 1
             } else {
@@ -260,9 +267,10 @@ impl Subject<'_> {
     }
 
     /// Whether the scenario breaks an assumption of the read mode. A system file rarely states whether its system relies on
-    /// clocks, so a stalled one never counts against it.
+    /// clocks, so a stalled one never counts against its linearizable reads.
     pub(super) fn breaks_assumption(&self, scenario: Scenario, mode: &ReadModeInfo) -> bool {
-        scenario == Scenario::StalledClock && (mode.trusts_clocks || !self.entrant.system.is_bundled())
+        scenario == Scenario::StalledClock
+            && (mode.trusts_clocks || is_linearizable(mode) && !self.entrant.system.is_bundled())
     }
 }
 
