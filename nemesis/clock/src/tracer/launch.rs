@@ -1,6 +1,7 @@
 //! Starts the tracer, as a child of the process that it traces.
 
 use std::io::{self, Read as _, Write as _};
+use std::os::fd::AsRawFd as _;
 use std::path::Path;
 
 use nix::errno::Errno;
@@ -59,6 +60,13 @@ fn not_traceable(errno: Errno) -> io::Error {
     ))
 }
 
+fn not_permitted(call: &str, errno: Errno) -> io::Error {
+    io::Error::other(format!(
+        "{call} is not permitted ({}); allow it in the container's seccomp profile",
+        errno.desc()
+    ))
+}
+
 pub(crate) fn probe() -> io::Result<()> {
     if Page::own().is_some() {
         return Err(io::Error::other("this process already runs on a virtual clock"));
@@ -73,6 +81,22 @@ pub(crate) fn probe() -> io::Result<()> {
             "they need epoll_pwait2; use Linux 5.11 or later",
         ));
     }
+    // A process may always duplicate its own descriptors, so only a filter of system calls makes this fail.
+    let (pipe, _) = io::pipe()?;
+    Tracee(Pid::this())
+        .descriptor(pipe.as_raw_fd())
+        .map_err(|errno| not_permitted("pidfd_getfd", errno))?;
+    let action = libc::SECCOMP_RET_TRACE;
+    // SAFETY: the call reads one integer.
+    Errno::result(unsafe {
+        libc::syscall(
+            libc::SYS_seccomp,
+            libc::SECCOMP_GET_ACTION_AVAIL,
+            0,
+            &raw const action,
+        )
+    })
+    .map_err(|errno| not_permitted("seccomp", errno))?;
     // SAFETY: the child only calls pause(2), which is async-signal-safe.
     let ForkResult::Parent { child } = (unsafe { fork() })? else {
         loop {
@@ -116,9 +140,7 @@ pub(crate) fn launch(directory: &Path) -> io::Result<()> {
     let mut errno = [0; 4];
     seized.read_exact(&mut errno)?;
     match i32::from_ne_bytes(errno) {
-        0 => install_filter().map_err(|errno| {
-            io::Error::other(format!("seccomp filters are not permitted ({})", errno.desc()))
-        }),
+        0 => install_filter().map_err(|errno| not_permitted("seccomp", errno)),
         errno => Err(not_traceable(Errno::from_raw(errno))),
     }
 }

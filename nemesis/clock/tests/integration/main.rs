@@ -33,13 +33,13 @@ fn numbers(command: &mut Command) -> Vec<i64> {
         .collect()
 }
 
-fn compiled(flags: &[&str]) -> TempDir {
+fn compiled(program: &str, flags: &[&str]) -> TempDir {
     let directory = TempDir::new().unwrap();
     let mut compiler = Command::new("cc");
     numbers(
         compiler
-            .arg(Path::new(PROGRAMS).join("calls.c"))
-            .args(["-pthread", "-fexceptions", "-o", "calls"])
+            .arg(Path::new(PROGRAMS).join(format!("{program}.c")))
+            .args(["-pthread", "-fexceptions", "-o", program])
             .args(flags)
             .current_dir(&directory),
     );
@@ -64,7 +64,7 @@ fn every_call_agrees_with_the_clock() {
         ((100, 100.0, YEAR), "300000"),
     ];
     for (flags, (clock, millis)) in [&[][..], &["-static"]].into_iter().cycle().zip(clocks) {
-        let (directory, start) = (compiled(flags), Instant::now());
+        let (directory, start) = (compiled("calls", flags), Instant::now());
         let wall = numbers(&mut on_clock(
             &directory,
             clock,
@@ -78,7 +78,7 @@ fn every_call_agrees_with_the_clock() {
 
 #[test]
 fn waits_in_progress_follow_a_change_and_only_the_wall_clock_jumps() {
-    let directory = compiled(&[]);
+    let directory = compiled("calls", &[]);
     let mut command = on_clock(&directory, (100, 1.0, 0), &["./calls", "follow"]);
     let mut child = command
         .stdin(Stdio::piped())
@@ -97,7 +97,7 @@ fn waits_in_progress_follow_a_change_and_only_the_wall_clock_jumps() {
 
 #[test]
 fn call_sites_are_patched_while_threads_use_them_and_the_rate_changes() {
-    let directory = compiled(&[]);
+    let directory = compiled("calls", &[]);
     let mut child = on_clock(&directory, (2, 1.0, 0), &["./calls", "churn"])
         .stdin(Stdio::piped())
         .spawn()
@@ -111,12 +111,33 @@ fn call_sites_are_patched_while_threads_use_them_and_the_rate_changes() {
 
 #[test]
 fn a_sanitizer_is_reported() {
-    let directory = compiled(&["-rdynamic", "-Wl,--defsym=__asan_init=main"]);
+    let directory = compiled("calls", &["-rdynamic", "-Wl,--defsym=__asan_init=main"]);
     numbers(&mut on_clock(&directory, (1, 1.0, 0), &["./calls", "20"]));
     assert_eq!(
         splitbrain_clock::bypasses(directory.path()),
         ["calls is built with a sanitizer, which does not work under ptrace"]
     );
+}
+
+#[test]
+fn the_probe_names_a_call_that_a_container_denies() {
+    for (number, name) in [("438", "pidfd_getfd"), ("317", "seccomp"), ("101", "ptrace")] {
+        let directory = compiled("deny", &[]);
+        let traced = on_clock(&directory, (1, 1.0, 0), &["true"]);
+        let mut denied = Command::new(directory.path().join("deny"));
+        let output = denied
+            .arg(number)
+            .arg(traced.get_program())
+            .args(traced.get_args())
+            .output()
+            .unwrap();
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(error.contains(&format!("{name} is not permitted")), "{error}");
+        assert!(
+            !directory.path().join("shared").exists(),
+            "the probe must fail before the launch"
+        );
+    }
 }
 
 /// Runs a program that waits for 1,000 s, and then prints the elapsed seconds and the wall time.
