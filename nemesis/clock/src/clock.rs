@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use crate::page::{IMAGE, IMAGE_SIZE, PAGE_SIZE, Page};
+use crate::page::{DATA_SIZE, IMAGE, IMAGE_SIZE, Page};
 
 /// The clock of the processes in one network namespace. At most one value may change a clock.
 #[derive(Debug)]
@@ -32,7 +32,8 @@ impl Clock {
     /// [`exec`](crate::exec). The clock applies to each program that is executed in that namespace and in a new process
     /// group, and to its descendants.
     ///
-    /// Waits in progress follow a change only if the clock `is_adjustable`, which costs 20 wake-ups per second and thread.
+    /// Waits and timers in progress follow a change only if the clock `is_adjustable`, which costs 20 wake-ups per
+    /// second and thread.
     ///
     /// # Errors
     /// If `directory` has no clocks, or cannot be written.
@@ -47,7 +48,7 @@ impl Clock {
         let new = path.with_extension("new");
         let mut file = File::create_new(&new)?;
         file.write_all(IMAGE)?;
-        file.set_len(IMAGE_SIZE + PAGE_SIZE)?;
+        file.set_len(IMAGE_SIZE + DATA_SIZE)?;
         let page = Page::map(&file)?;
         initialize(page);
         fs::rename(new, path)?;
@@ -72,8 +73,15 @@ impl Clock {
     }
 
     /// Sets the rate of the wall clock and the monotonic clock, where 1 is correct. It is limited to 2⁻²⁰ to 1,000.
+    /// A lower rate takes effect once the armed timers have been extended, usually within 10 ms.
     pub fn set_rate(&self, rate: f64) {
         self.page().set_rate(rate);
+    }
+
+    /// Announces the lowest rate that this clock will have. A socket timeout cannot follow a change, so it is converted at
+    /// this rate and never ends early.
+    pub fn set_slowest_rate(&self, rate: f64) {
+        self.page().set_slowest_rate(rate);
     }
 
     /// Steps the wall clock forward or back. The monotonic clock is not affected.

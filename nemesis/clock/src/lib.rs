@@ -14,16 +14,18 @@
 //! 1. A tracer process follows the programs with ptrace(2). At each exec, it maps a replacement vDSO (`vdso/`) and the
 //!    shared page that defines the clock, and points `AT_SYSINFO_EHDR` at the former. Reading the clock is then a function
 //!    call, as usual.
-//! 2. A seccomp filter stops each system call that has a timeout. The tracer redirects it to the vDSO, which makes the
-//!    call in the host's time.
+//! 2. A seccomp filter stops each system call that has a timeout or a file time. The tracer redirects it to the vDSO,
+//!    which makes the call in the host's time, on a private stack. The tracer ends such a call before a signal
+//!    handler runs.
 //! 3. A call site that stops often is patched to jump there directly.
+//! 4. The tracer arms timers itself, and arms them again when their clock changes.
 //!
 //! This needs x86-64 and Linux 5.11. Elsewhere, [`probe`] and [`exec`] return an error.
 //!
 //! # Unsafe code
 //!
-//! `page.rs` accesses the shared page, `tracer/launch.rs` forks and installs the filter, and `tracer/tracee.rs` wraps the
-//! requests of ptrace(2) that `nix` lacks.
+//! `page.rs` accesses the shared page, `tracer/launch.rs` forks and installs the filter, `tracer/follower.rs` installs a
+//! signal handler, and `tracer/tracee.rs` wraps the requests of ptrace(2) that `nix` lacks.
 
 mod clock;
 mod page;
@@ -108,7 +110,11 @@ pub fn decelerate() {
 /// The programs that do not fully follow the clocks in `directory`, each with the reason.
 #[must_use]
 pub fn bypasses(directory: &Path) -> Vec<String> {
-    let text = fs::read_to_string(directory.join(BYPASSES)).unwrap_or_default();
+    distinct_lines(&directory.join(BYPASSES))
+}
+
+fn distinct_lines(file: &Path) -> Vec<String> {
+    let text = fs::read_to_string(file).unwrap_or_default();
     let lines: std::collections::BTreeSet<&str> = text.lines().collect();
     lines.into_iter().map(str::to_owned).collect()
 }

@@ -1,8 +1,6 @@
 // Reading the virtual clock: the functions that replace those of the kernel's vDSO.
 #include "clock.h"
 
-#define MICROSECOND 1000
-
 enum kind kind_of(long clock) {
     switch ((clockid_t)clock) {
     case CLOCK_MONOTONIC:
@@ -28,7 +26,7 @@ long host_now(enum kind kind) {
 }
 
 // A sequence lock: the number is odd while the harness changes the page.
-long now(enum kind kind) {
+static long sample(enum kind kind, bool is_observed) {
     long sequence, correct, monotonic, wall;
     do {
         sequence = PAGE->sequence;
@@ -38,17 +36,31 @@ long now(enum kind kind) {
         // The counter must be read before the sequence number is checked, or a slower rate could apply retroactively.
         __asm__ volatile("lfence" ::: "memory");
     } while (sequence & 1 || sequence != PAGE->sequence);
-    // The first reading after a change confirms it.
-    if (PAGE->seen_sequence != sequence) {
+    if (is_observed && PAGE->seen_sequence != sequence) {
         PAGE->seen_skew = wall - correct;
         PAGE->seen_sequence = sequence;
     }
     return kind == WALL ? wall + PAGE->epoch : monotonic;
 }
 
+long now(enum kind kind) {
+    return sample(kind, true);
+}
+
+// A reading that the program receives. The first one after a change confirms that change.
+long observe(enum kind kind) {
+    return sample(kind, true);
+}
+
+// The rate for a wait that cannot follow a change.
+long slowest_rate(void) {
+    long rate = PAGE->rate, announced = PAGE->slowest_rate;
+    return announced && announced < rate ? announced : rate;
+}
+
 // It rounds up, so that no wait ends early.
-long to_host(long duration) {
-    long rate = PAGE->rate * PAGE->speed;
+long to_host(long duration, long rate) {
+    rate *= PAGE->speed;
     if (duration <= 0)
         return 0;
     if (duration / rate >= NEVER >> RATE_BITS)
@@ -56,8 +68,8 @@ long to_host(long duration) {
     return (duration / rate << RATE_BITS) + ((duration % rate << RATE_BITS) + rate - 1) / rate;
 }
 
-long from_host(long duration) {
-    __int128 scaled = (__int128)duration * (PAGE->rate * PAGE->speed) >> RATE_BITS;
+long from_host(long duration, long rate) {
+    __int128 scaled = (__int128)duration * (rate * PAGE->speed) >> RATE_BITS;
     return scaled > NEVER ? NEVER : (long)scaled;
 }
 
@@ -65,20 +77,21 @@ int read_clock(clockid_t clock, struct timespec *result) {
     enum kind kind = kind_of(clock);
     if (kind == OTHER || !result)
         return kernel(SYS_clock_gettime, (long[6]){clock, (long)result});
-    *result = to_timespec(now(kind));
+    long time = observe(kind);
+    *result = (struct timespec){time / SECOND, time % SECOND};
     return 0;
 }
 
 int read_time_of_day(struct timeval *result, void *zone) {
     if (result) {
-        long time = now(WALL);
+        long time = observe(WALL);
         *result = (struct timeval){time / SECOND, time % SECOND / MICROSECOND};
     }
     return zone ? kernel(SYS_gettimeofday, (long[6]){0, (long)zone}) : 0;
 }
 
 time_t read_seconds(time_t *result) {
-    time_t seconds = now(WALL) / SECOND;
+    time_t seconds = observe(WALL) / SECOND;
     if (result)
         *result = seconds;
     return seconds;

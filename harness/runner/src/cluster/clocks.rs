@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use splitbrain_clock::Clock;
 use splitbrain_nemesis::network::Namespace;
 use splitbrain_nemesis::process::{ClockControl, find_faketime};
+use splitbrain_nemesis::schedule::{DRIFT, FaultKind};
 use splitbrain_systems::Clocks;
 
 use crate::config::test_file::Test;
@@ -36,6 +37,9 @@ pub(super) fn prepare(
             clock.exempt_first_program();
         }
         if skews_virtual {
+            if test.schedule.kinds().contains(&FaultKind::Drift) {
+                clock.set_slowest_rate(1.0 - DRIFT);
+            }
             return Ok(Some(ClockControl::of_virtual(clock)));
         }
     }

@@ -1,4 +1,4 @@
-//! The seccomp filter that stops the system calls that involve time. `vdso/calls.c` implements the same calls.
+//! The seccomp filter that stops the system calls that involve time. `vdso/calls.c` and `timers.rs` implement them.
 
 use std::mem::offset_of;
 
@@ -10,19 +10,25 @@ const AUDIT_ARCH_X86_64: u32 = 0xC000_003E;
 const SYS_IO_PGETEVENTS: c_long = 333;
 const SYS_FUTEX_WAIT: c_long = 455;
 
-const ALWAYS: [c_long; 13] = [
-    libc::SYS_clock_gettime,
-    libc::SYS_gettimeofday,
-    libc::SYS_time,
-    libc::SYS_nanosleep,
-    libc::SYS_clock_nanosleep,
+pub(super) const TIMERS: [c_long; 8] = [
     libc::SYS_timerfd_settime,
     libc::SYS_timerfd_gettime,
+    libc::SYS_timer_create,
     libc::SYS_timer_settime,
     libc::SYS_timer_gettime,
     libc::SYS_setitimer,
     libc::SYS_getitimer,
     libc::SYS_alarm,
+];
+const ALWAYS: [c_long; 9] = [
+    libc::SYS_clock_gettime,
+    libc::SYS_gettimeofday,
+    libc::SYS_time,
+    libc::SYS_nanosleep,
+    libc::SYS_clock_nanosleep,
+    libc::SYS_times,
+    libc::SYS_adjtimex,
+    libc::SYS_clock_adjtime,
     // Its timeouts cannot be intercepted, so the tracer makes this call fail.
     libc::SYS_io_uring_setup,
 ];
@@ -32,7 +38,7 @@ const MILLISECONDS: [(c_long, usize); 3] = [
     (libc::SYS_epoll_wait, 3),
     (libc::SYS_epoll_pwait, 3),
 ];
-/// Calls with a pointer to a timeout, and its argument. They stop unless it is null.
+/// Calls with a pointer to a timeout or to file times, and its argument. They stop unless it is null.
 const POINTERS: [(c_long, usize); 12] = [
     (libc::SYS_ppoll, 2),
     (libc::SYS_epoll_pwait2, 3),
@@ -146,11 +152,19 @@ pub(super) fn program() -> Code {
         if_equal(libc::SO_SNDTIMEO as u32, stop()),
         allow(),
     ];
+    // The other interval timers count CPU time.
+    let real_timer = [
+        load_argument(0, 0),
+        if_equal(libc::ITIMER_REAL as u32, stop()),
+        allow(),
+    ];
     let mut code = [
         load(offset_of!(seccomp_data, arch)),
         unless_equal(AUDIT_ARCH_X86_64, allow()),
         load(offset_of!(seccomp_data, nr)),
         call(libc::SYS_futex, futex),
+        call(libc::SYS_setitimer, real_timer.concat()),
+        call(libc::SYS_getitimer, real_timer.concat()),
         call(libc::SYS_setsockopt, socket_timeout.concat()),
         call(libc::SYS_getsockopt, socket_timeout.concat()),
     ]
@@ -167,7 +181,12 @@ pub(super) fn program() -> Code {
             .iter()
             .flat_map(|(number, index)| call(*number, stop_unless_null(*index))),
     );
-    code.extend(ALWAYS.iter().flat_map(|number| call(*number, stop())));
+    code.extend(
+        ALWAYS
+            .iter()
+            .chain(&TIMERS)
+            .flat_map(|number| call(*number, stop())),
+    );
     code.extend(allow());
     code
 }

@@ -9,9 +9,10 @@ use nix::errno::Errno;
 use nix::libc::{self, c_long};
 use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
 
+use super::frame::{PRIVATE, PRIVATE_SIZE};
 use super::launch::HostVdso;
-use super::tracee::{NO_CALL, Registers, Tracee, result, with_call};
-use crate::page::{BASE, HOST_CLOCK_GETTIME, IMAGE_SIZE, PAGE_SIZE};
+use super::tracee::{NO_CALL, Registers, Tracee, with_call};
+use crate::page::{BASE, DATA_SIZE, HOST_CLOCK_GETTIME, IMAGE_SIZE};
 
 /// The code segment of 64-bit programs.
 const CODE_SEGMENT: u64 = 0x33;
@@ -71,10 +72,7 @@ impl NewProgram {
     }
 
     fn call(&self, number: c_long, arguments: [u64; 6]) -> Result<u64> {
-        self.prepare_call(number, arguments)?;
-        self.tracee.step()?;
-        self.tracee.step()?;
-        result(self.tracee.registers()?.rax)
+        self.tracee.call(self.start, self.syscall, number, arguments)
     }
 
     fn close(&self, descriptor: u64) -> Result<u64> {
@@ -134,9 +132,17 @@ impl NewProgram {
                 [BASE + offset, size, access, flags, descriptor, offset],
             )
         };
-        let mapped = map(IMAGE_SIZE, PAGE_SIZE, libc::PROT_WRITE, libc::MAP_SHARED)
+        let mapped = map(IMAGE_SIZE, DATA_SIZE, libc::PROT_WRITE, libc::MAP_SHARED)
             .and_then(|_| map(0, IMAGE_SIZE, libc::PROT_EXEC, libc::MAP_PRIVATE));
         self.close(descriptor).and(mapped)?;
+        let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;
+        // MAP_STACK prevents huge pages. MAP_GROWSDOWN exempts it from RLIMIT_DATA, which the memory fault lowers.
+        let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE | libc::MAP_STACK;
+        let flags = (flags | libc::MAP_GROWSDOWN | libc::MAP_FIXED_NOREPLACE) as u64;
+        self.call(
+            libc::SYS_mmap,
+            [PRIVATE, PRIVATE_SIZE, access, flags, u64::MAX, 0],
+        )?;
         self.tracee.write(HOST_CLOCK_GETTIME, self.clock_gettime)?;
         self.tracee.write(self.auxiliary, BASE)
     }

@@ -119,7 +119,7 @@ pub(crate) fn probe() -> io::Result<()> {
 
 /// Puts this process under a tracer. It must execute a program next.
 pub(crate) fn launch(directory: &Path) -> io::Result<()> {
-    let (host, parent) = (HostVdso::find()?, Tracee(Pid::this()));
+    let (context, parent) = (Context::new(directory, HostVdso::find()?)?, Tracee(Pid::this()));
     let (mut permitted, permit) = io::pipe()?;
     let (mut seized, mut report) = io::pipe()?;
     // SAFETY: the caller has one thread, so the child may do anything.
@@ -129,7 +129,7 @@ pub(crate) fn launch(directory: &Path) -> io::Result<()> {
         let _ = permitted.read(&mut [0]);
         let errno = parent.seize().err().map_or(0, |errno| errno as i32);
         if report.write_all(&errno.to_ne_bytes()).is_ok() && errno == 0 {
-            Context::new(directory, host).trace_all();
+            context.trace_all();
         }
         // SAFETY: _exit(2) has no preconditions. The exit handlers belong to the parent.
         unsafe { libc::_exit(0) }

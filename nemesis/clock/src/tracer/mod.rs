@@ -2,16 +2,23 @@
 //! stalled disk, delays no other node, nor the process that serves that disk.
 
 mod filter;
+mod follower;
+mod frame;
 mod inject;
 mod launch;
 mod patch;
+mod signals;
+mod sockets;
+mod timers;
 mod tracee;
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::SeqCst;
 use std::thread::{self, Scope};
 
 use nix::Result;
@@ -20,16 +27,17 @@ use nix::libc;
 use nix::sys::ptrace;
 use nix::unistd::{getpgid, getpgrp};
 
+use self::follower::Follower;
 use self::inject::NewProgram;
 use self::launch::HostVdso;
 pub(crate) use self::launch::{launch, probe};
 use self::patch::Patcher;
+use self::sockets::Sockets;
+use self::timers::Timers;
 use self::tracee::{NO_CALL, Registers, Stop, Tracee};
 use crate::page::{BASE, IMAGE, IMAGE_SIZE, Page};
 use crate::{BYPASSES, clock};
 
-/// The kernel's code for a call that is restarted unless a signal handler runs.
-const ERESTARTNOHAND: i64 = 514;
 /// Symbols of the sanitizers, which trace their own process or reserve the address of the vDSO.
 const SANITIZERS: [&str; 5] = [
     "__asan_init",
@@ -47,6 +55,7 @@ struct Context {
     host: HostVdso,
     /// The address of `timed_entry`.
     entry: u64,
+    shared: &'static Page,
     /// The tracer's own executable, which contains the names of the sanitizers.
     executable: Option<FileId>,
 }
@@ -58,30 +67,42 @@ fn file_id(path: &str) -> Option<FileId> {
 }
 
 impl Context {
-    fn new(directory: &Path, host: HostVdso) -> Self {
+    fn new(directory: &Path, host: HostVdso) -> std::io::Result<Self> {
         let entry = IMAGE[std::mem::offset_of!(libc::Elf64_Ehdr, e_entry)..].first_chunk();
-        Self {
+        Ok(Self {
+            shared: Page::map(&clock::open(&clock::path(directory, None))?)?,
             directory: directory.to_owned(),
             host,
             entry: BASE + u64::from_le_bytes(*entry.expect("the image has an ELF header")),
             executable: file_id("/proc/self/exe"),
-        }
+        })
     }
 
     /// Returns when no traced process is left.
     fn trace_all(&self) {
         if let Ok(shared) = clock::open(&clock::path(&self.directory, None)) {
-            thread::scope(|scope| Tracer::new(self, scope, shared, true).run());
+            thread::scope(|scope| Tracer::new(self, scope, shared, self.shared).run());
         }
+    }
+
+    /// The clock that a process has mapped: `own`, unless it is a supervisor and has kept the shared one.
+    fn page_of(&self, tracee: Tracee, own: &'static Page) -> Result<&'static Page> {
+        let changes = tracee.read(BASE + IMAGE_SIZE + std::mem::offset_of!(Page, changes) as u64)?;
+        Ok(if changes == 0 { self.shared } else { own })
     }
 
     /// Records that a program does not follow its clock.
     fn report(&self, tracee: Tracee, problem: &str) {
+        self.record(BYPASSES, tracee, &format!(" {problem}"));
+    }
+
+    /// Appends a line that begins with the name of a program to one of the lists.
+    fn record(&self, list: &str, tracee: Tracee, suffix: &str) {
         let Ok(program) = fs::read_link(format!("/proc/{}/exe", tracee.0)) else {
             return;
         };
         let line = format!(
-            "{} {problem}\n",
+            "{}{suffix}\n",
             program
                 .file_name()
                 .unwrap_or_default()
@@ -91,9 +112,12 @@ impl Context {
         let file = File::options()
             .create(true)
             .append(true)
-            .open(self.directory.join(BYPASSES));
+            .open(self.directory.join(list));
         if let Err(error) = file.and_then(|mut file| file.write_all(line.as_bytes())) {
-            eprintln!("splitbrain: cannot record that {}: {error}", line.trim_end());
+            eprintln!(
+                "splitbrain: cannot add `{}` to the list {list}: {error}",
+                line.trim_end()
+            );
         }
     }
 }
@@ -103,19 +127,33 @@ struct Tracer<'scope, 'env> {
     context: &'env Context,
     scope: &'scope Scope<'scope, 'env>,
     clock: File,
-    /// Whether `clock` is the shared one.
-    is_shared: bool,
+    page: &'static Page,
+    /// The clocks of the network namespaces. Each is mapped once, because a mapping is never released.
+    pages: HashMap<u64, &'static Page>,
     patcher: Patcher,
+    sockets: Sockets,
+    timers: Timers,
+    /// Present once a program has used a timer of an adjustable clock.
+    follower: Option<Follower>,
     has_sanitizer: HashMap<FileId, bool>,
 }
 
 impl<'scope, 'env> Tracer<'scope, 'env> {
-    fn new(context: &'env Context, scope: &'scope Scope<'scope, 'env>, clock: File, is_shared: bool) -> Self {
+    fn new(
+        context: &'env Context,
+        scope: &'scope Scope<'scope, 'env>,
+        clock: File,
+        page: &'static Page,
+    ) -> Self {
         Self {
             context,
             scope,
             clock,
-            is_shared,
+            page,
+            sockets: Sockets::default(),
+            timers: Timers::default(),
+            follower: None,
+            pages: HashMap::new(),
             patcher: Patcher::default(),
             has_sanitizer: HashMap::new(),
         }
@@ -128,17 +166,25 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
                 Err(Errno::EINTR) => {}
                 Err(_) => return,
             }
+            if let Some(follower) = &mut self.follower {
+                follower.poll(&mut self.timers);
+            }
         }
     }
 
     fn handle(&mut self, tracee: Tracee, stop: Stop) {
         let handled = match stop {
-            Stop::Exited => return self.patcher.forget(tracee),
+            Stop::Exited => {
+                self.sockets.forget(tracee);
+                self.timers.forget(tracee);
+                return self.patcher.forget(tracee);
+            }
             Stop::Exec => self.exec(tracee),
             Stop::Seccomp => self.redirect(tracee),
             Stop::Signal(signal) => self.deliver(tracee, signal),
-            Stop::Paused => tracee.listen(),
-            Stop::Call | Stop::Other => tracee.resume(0),
+            Stop::Paused | Stop::Interrupted => self.proceed(tracee, stop == Stop::Paused),
+            Stop::Call => self.sockets.observe(tracee),
+            Stop::Other => tracee.resume(0),
         };
         // ESRCH means that it was killed meanwhile.
         if let Err(errno) = handled
@@ -174,10 +220,10 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
         let mapped = program.map(
             own_clock
                 .as_ref()
-                .filter(|clock| !Page::exempts_first(clock))
-                .unwrap_or(&self.clock),
+                .filter(|(_, page)| page.exempts_first.load(SeqCst) == 0)
+                .map_or(&self.clock, |(file, _)| file),
         );
-        let Some(clock) = own_clock.filter(|_| mapped.is_ok()) else {
+        let Some((clock, page)) = own_clock.filter(|_| mapped.is_ok()) else {
             tracee.set_registers(program.start)?;
             return mapped.and_then(|()| resume_or_pause(tracee));
         };
@@ -186,18 +232,23 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
         ptrace::detach(tracee.0, None)?;
         let (context, scope) = (self.context, self.scope);
         let spawned = thread::Builder::new().spawn_scoped(scope, move || {
-            Tracer::new(context, scope, clock, false).adopt(tracee, program.start);
+            Tracer::new(context, scope, clock, page).adopt(tracee, program.start);
         });
         spawned.map(drop).map_err(|_| Errno::EAGAIN)
     }
 
     /// The clock of the process's network namespace, if it begins a process tree there.
-    fn own_clock(&self, tracee: Tracee) -> Option<File> {
-        if !self.is_shared || getpgid(Some(tracee.0)).ok()? == getpgrp() {
+    fn own_clock(&mut self, tracee: Tracee) -> Option<(File, &'static Page)> {
+        if !std::ptr::eq(self.page, self.context.shared) || getpgid(Some(tracee.0)).ok()? == getpgrp() {
             return None;
         }
         let (_, namespace) = file_id(&format!("/proc/{}/ns/net", tracee.0))?;
-        clock::open(&clock::path(&self.context.directory, Some(namespace))).ok()
+        let file = clock::open(&clock::path(&self.context.directory, Some(namespace))).ok()?;
+        let page = match self.pages.entry(namespace) {
+            Entry::Occupied(known) => *known.get(),
+            Entry::Vacant(new) => new.insert(Page::map(&file).ok()?),
+        };
+        Some((file, page))
     }
 
     /// Takes over a process from another thread, starts it with these registers, and traces it.
@@ -219,18 +270,26 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
         self.run();
     }
 
-    /// Skips a timed call, and continues in the vDSO instead.
+    /// Handles an intercepted call. Most are skipped, and continue in the vDSO instead.
     fn redirect(&mut self, tracee: Tracee) -> Result<()> {
         let registers = tracee.registers()?;
         if registers.orig_rax == libc::SYS_io_uring_setup as u64 {
             // Programs fall back to the calls that are intercepted, as they do in Docker.
-            let rax = (-i64::from(libc::ENOSYS)).cast_unsigned();
+            let rax = tracee::encoded(Err(Errno::ENOSYS));
             tracee.set_registers(Registers {
                 orig_rax: NO_CALL,
                 rax,
                 ..registers
             })?;
-        } else if inject::has_clock(tracee) {
+        } else if !inject::has_clock(tracee) {
+            // It has been reported.
+        } else if filter::TIMERS.contains(&registers.orig_rax.cast_signed()) {
+            let page = self.context.page_of(tracee, self.page)?;
+            if page.is_adjustable() && self.follower.is_none() {
+                self.follower = Some(Follower::new(page)?);
+            }
+            self.timers.intercept(tracee, registers, page)?;
+        } else {
             // The call works without a patch, for example if the process is short of memory.
             if self.patcher.count(tracee, registers, self.context.entry) == Err(Errno::ESRCH) {
                 return Err(Errno::ESRCH);
@@ -247,13 +306,49 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
         tracee.resume(0)
     }
 
-    fn deliver(&self, tracee: Tracee, signal: i32) -> Result<()> {
-        match signal {
-            libc::SIGTRAP if self.patcher.undo_trap(tracee)? => return tracee.resume(0),
-            libc::SIGCHLD | libc::SIGPIPE | libc::SIGURG | libc::SIGWINCH => restart_call(tracee)?,
-            _ => {}
+    fn deliver(&mut self, tracee: Tracee, signal: i32) -> Result<()> {
+        if signal == libc::SIGTRAP && self.patcher.undo_trap(tracee)? {
+            return tracee.resume(0);
         }
-        tracee.resume(signal)
+        let (context, page) = (self.context, self.page);
+        let delivered = signals::prepare(tracee, signal, context.entry, &mut self.sockets, || {
+            context.page_of(tracee, page)
+        });
+        if delivered == Err(Errno::EUSERS) {
+            // It cannot continue. The report needs its executable, so it comes first.
+            self.context
+                .report(tracee, "has more threads in timed calls than the tracer supports");
+            return nix::sys::signal::kill(tracee.0, nix::sys::signal::SIGKILL);
+        }
+        self.sockets.resume(tracee, delivered?)
+    }
+
+    /// Continues after a pause or an interruption. The thread first arms its timers again, if it was interrupted for that.
+    fn proceed(&mut self, tracee: Tracee, is_paused: bool) -> Result<()> {
+        let is_wanted = self
+            .follower
+            .as_mut()
+            .is_some_and(|it| it.take_interruption(tracee));
+        if is_paused {
+            self.sockets.forget(tracee);
+            frame::end_slice(tracee, &tracee.registers()?)?;
+        } else if is_wanted {
+            signals::restart_call(tracee, tracee.registers()?, &mut self.sockets)?;
+        }
+        if !is_wanted {
+            return if is_paused {
+                tracee.listen()
+            } else {
+                self.sockets.resume(tracee, 0)
+            };
+        }
+        if self.timers.rearm(tracee, frame::syscall(self.context.entry))? {
+            self.context.report(
+                tracee,
+                "was blocked while its clock slowed down, so a timer may have fired early",
+            );
+        }
+        resume_or_pause(tracee)
     }
 }
 
@@ -261,32 +356,6 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
 fn resume_or_pause(tracee: Tracee) -> Result<()> {
     ptrace::interrupt(tracee.0)?;
     tracee.resume(0)
-}
-
-/// Under ptrace, even an ignored signal makes some calls fail with `EINTR`, such as epoll_wait(2). This restarts the call
-/// unless the signal has a handler.
-fn restart_call(tracee: Tracee) -> Result<()> {
-    let registers = tracee.registers()?;
-    // An interrupted close(2) has released its descriptor.
-    if [NO_CALL, libc::SYS_close as u64].contains(&registers.orig_rax)
-        || tracee::result(registers.rax) != Err(Errno::EINTR)
-    {
-        return Ok(());
-    }
-    let timeout = match registers.orig_rax.cast_signed() {
-        libc::SYS_epoll_pwait2 | libc::SYS_semtimedop => registers.r10,
-        libc::SYS_rt_sigtimedwait => registers.rdx,
-        libc::SYS_io_getevents => registers.r8,
-        _ => 0,
-    };
-    // After a timeout, the vDSO computes the remaining time again. Otherwise the whole wait would be repeated.
-    if timeout != 0 && (BASE..BASE + IMAGE_SIZE).contains(&registers.rip) {
-        tracee.write_bytes(timeout, &[0; 16])?;
-    }
-    tracee.set_registers(Registers {
-        rax: (-ERESTARTNOHAND).cast_unsigned(),
-        ..registers
-    })
 }
 
 fn has_sanitizer(tracee: Tracee) -> bool {

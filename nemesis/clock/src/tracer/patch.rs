@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use nix::Result;
 use nix::libc;
 
-use super::tracee::{Registers, Tracee, result, with_call};
+use super::tracee::{Registers, Tracee};
 use crate::page::PAGE_SIZE;
 
 /// A site is patched when one thread has stopped there this often, so that short-lived programs are left alone.
@@ -106,17 +106,11 @@ fn allocate(tracee: Tracee, registers: Registers) -> Result<u64> {
     let near = registers.rip.checked_sub(GAP).unwrap_or(registers.rip + GAP) & !(PAGE_SIZE - 1);
     let access = (libc::PROT_READ | libc::PROT_EXEC) as u64;
     let flags = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
-    let call = with_call(
+    tracee.replace_call(
         registers,
         libc::SYS_mmap,
         [near, PAGE_SIZE, access, flags, u64::MAX, 0],
-    );
-    tracee.set_registers(Registers {
-        orig_rax: call.rax,
-        ..call
-    })?;
-    tracee.step()?;
-    result(tracee.registers()?.rax)
+    )
 }
 
 /// The operand of a relative jump, if the target is in its range.

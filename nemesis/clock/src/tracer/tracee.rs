@@ -16,6 +16,7 @@ pub(super) type Registers = user_regs_struct;
 
 /// The value of `orig_rax` outside a system call. At a seccomp stop, it makes the kernel skip the call.
 pub(super) const NO_CALL: u64 = u64::MAX;
+pub(super) const SECOND: i64 = 1_000_000_000;
 
 /// Why a thread stopped. `nix` cannot represent real-time signals, which the C libraries use between threads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +30,9 @@ pub(super) enum Stop {
     Signal(c_int),
     /// Its process was stopped by a signal.
     Paused,
-    /// It is new, has created a thread or a process, or was interrupted or resumed.
+    /// It is new, or was interrupted or resumed.
+    Interrupted,
+    /// It has created a thread or a process.
     Other,
 }
 
@@ -57,6 +60,7 @@ fn receive() -> Result<(Tracee, Stop)> {
         (libc::PTRACE_EVENT_EXEC, _) => Stop::Exec,
         (libc::PTRACE_EVENT_SECCOMP, _) => Stop::Seccomp,
         (libc::PTRACE_EVENT_STOP, signal) if signal != libc::SIGTRAP => Stop::Paused,
+        (libc::PTRACE_EVENT_STOP, _) => Stop::Interrupted,
         (0, signal) if signal == libc::SIGTRAP | 0x80 => Stop::Call,
         (0, signal) => Stop::Signal(signal),
         _ => Stop::Other,
@@ -89,6 +93,11 @@ impl Tracee {
         self.request(ptrace::Request::PTRACE_CONT, signal)
     }
 
+    /// Resumes it like [`Self::resume`], until it enters or leaves a system call.
+    pub(super) fn resume_until_call(self, signal: c_int) -> Result<()> {
+        self.request(ptrace::Request::PTRACE_SYSCALL, signal)
+    }
+
     /// Leaves it stopped until its process receives SIGCONT.
     pub(super) fn listen(self) -> Result<()> {
         self.request(ptrace::Request::PTRACE_LISTEN, 0)
@@ -99,7 +108,7 @@ impl Tracee {
     pub(super) fn step(self) -> Result<()> {
         let mut signal = 0;
         loop {
-            self.request(ptrace::Request::PTRACE_SYSCALL, signal)?;
+            self.resume_until_call(signal)?;
             signal = match self.next_stop()? {
                 Stop::Call => return Ok(()),
                 Stop::Signal(signal) => signal,
@@ -112,7 +121,10 @@ impl Tracee {
     /// process's first thread only after the others.
     pub(super) fn next_stop(self) -> Result<Stop> {
         loop {
-            let (tracee, stop) = receive()?;
+            let (tracee, stop) = match receive() {
+                Err(Errno::EINTR) => continue,
+                received => received?,
+            };
             // At an exec, another thread has taken over its ID.
             if tracee == self && !matches!(stop, Stop::Exited | Stop::Exec) {
                 return Ok(stop);
@@ -122,6 +134,79 @@ impl Tracee {
                 return Err(Errno::ESRCH);
             }
         }
+    }
+
+    /// Makes another call in place of the one at whose seccomp stop it is. The caller must restore the registers.
+    pub(super) fn replace_call(
+        self,
+        registers: Registers,
+        number: c_long,
+        arguments: [u64; 6],
+    ) -> Result<u64> {
+        let call = with_call(registers, number, arguments);
+        self.set_registers(Registers {
+            orig_rax: call.rax,
+            ..call
+        })?;
+        self.step()?;
+        result(self.registers()?.rax)
+    }
+
+    /// Makes a call with the `syscall` instruction at `rip`. The caller must restore the registers.
+    pub(super) fn call(
+        self,
+        registers: Registers,
+        rip: u64,
+        number: c_long,
+        arguments: [u64; 6],
+    ) -> Result<u64> {
+        self.set_registers(with_call(
+            Registers {
+                rip,
+                orig_rax: NO_CALL,
+                ..registers
+            },
+            number,
+            arguments,
+        ))?;
+        self.step()?;
+        self.step()?;
+        result(self.registers()?.rax)
+    }
+
+    /// Replaces its mask of blocked signals, and returns the previous one.
+    pub(super) fn swap_signal_mask(self, mask: u64) -> Result<u64> {
+        let (pid, mut previous) = (self.0.as_raw(), 0_u64);
+        // SAFETY: each request accesses one mask of the given size.
+        unsafe {
+            Errno::result(libc::ptrace(
+                libc::PTRACE_GETSIGMASK,
+                pid,
+                8_usize,
+                &raw mut previous,
+            ))?;
+            Errno::result(libc::ptrace(
+                libc::PTRACE_SETSIGMASK,
+                pid,
+                8_usize,
+                &raw const mask,
+            ))?;
+        }
+        Ok(previous)
+    }
+
+    /// The values of some fields in one of its files in /proc, such as `status`.
+    pub(super) fn fields<const N: usize>(self, file: &str, names: [&str; N], radix: u32) -> Option<[u64; N]> {
+        // The name of a thread need not be UTF-8.
+        let bytes = std::fs::read(format!("/proc/{}/{file}", self.0)).ok()?;
+        let (text, mut values) = (String::from_utf8_lossy(&bytes), [0; N]);
+        for (value, name) in values.iter_mut().zip(names) {
+            let field = text
+                .lines()
+                .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+            *value = u64::from_str_radix(field.trim(), radix).ok()?;
+        }
+        Some(values)
     }
 
     pub(super) fn registers(self) -> Result<Registers> {
@@ -134,6 +219,21 @@ impl Tracee {
 
     pub(super) fn read(self, address: u64) -> Result<u64> {
         ptrace::read(self.0, address as *mut c_void).map(c_long::cast_unsigned)
+    }
+
+    pub(super) fn read_words<const N: usize>(self, address: u64) -> Result<[u64; N]> {
+        let mut words = [0; N];
+        for (word, index) in words.iter_mut().zip(0..) {
+            *word = self.read(address.wrapping_add(8 * index))?;
+        }
+        Ok(words)
+    }
+
+    /// Writes a timespec or a timeval, whose fraction has this unit in nanoseconds. It rounds up.
+    pub(super) fn write_time(self, address: u64, nanos: i64, unit: i64) -> Result<()> {
+        let nanos = nanos.max(0) + unit - 1;
+        self.write(address, (nanos / SECOND) as u64)?;
+        self.write(address.wrapping_add(8), (nanos % SECOND / unit) as u64)
     }
 
     /// Writes a word, even to a read-only mapping.
@@ -173,6 +273,23 @@ pub(super) fn with_call(registers: Registers, number: c_long, arguments: [u64; 6
         r9,
         ..registers
     }
+}
+
+/// The arguments of a system call.
+pub(super) fn arguments(registers: &Registers) -> [u64; 6] {
+    [
+        registers.rdi,
+        registers.rsi,
+        registers.rdx,
+        registers.r10,
+        registers.r8,
+        registers.r9,
+    ]
+}
+
+/// The value of `rax` for the result of a system call.
+pub(super) fn encoded(result: Result<u64>) -> u64 {
+    result.unwrap_or_else(|errno| (-(errno as i64)).cast_unsigned())
 }
 
 /// The result of a system call, given `rax`.

@@ -120,6 +120,21 @@ fn a_sanitizer_is_reported() {
 }
 
 #[test]
+fn a_program_with_too_many_waiting_threads_is_reported() {
+    let directory = compiled("calls", &[]);
+    assert!(
+        !on_clock(&directory, (1, 1.0, 0), &["./calls", "exhaust"])
+            .status()
+            .unwrap()
+            .success()
+    );
+    assert_eq!(
+        splitbrain_clock::bypasses(directory.path()),
+        ["calls has more threads in timed calls than the tracer supports"]
+    );
+}
+
+#[test]
 fn the_probe_names_a_call_that_a_container_denies() {
     for (number, name) in [("438", "pidfd_getfd"), ("317", "seccomp"), ("101", "ptrace")] {
         let directory = compiled("deny", &[]);

@@ -1,5 +1,6 @@
 // `calls MILLISECONDS` waits that long in each intercepted system call, and fails if the clock disagrees.
 // `calls follow` waits for a day by each clock, and `calls churn` waits from many threads while it forks.
+// `calls exhaust` sleeps as if other threads used all private stacks.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -21,6 +22,9 @@
 #include <time.h>
 #include <unistd.h>
 
+// As in vdso/frame.h.
+#define STACK_COUNT 16384
+#define LOCKS 0x6a0003001000
 #define SECOND 1000000000L
 #define CHECK(condition) \
     if (!(condition)) \
@@ -235,6 +239,9 @@ int main(int count, char **arguments) {
             printf("%ld\n", now(CLOCK_MONOTONIC) / SECOND);
             CHECK(clock_nanosleep(clock, TIMER_ABSTIME, &deadline, 0) == 0 && now(clock) >= nanos(deadline));
         }
+    } else if (!strcmp(arguments[1], "exhaust")) {
+        memset((void *)LOCKS, 1, 8 * STACK_COUNT);
+        usleep(1);
     } else if (!strcmp(arguments[1], "churn")) {
         pthread_t threads[8];
         wait_ns = 100000;

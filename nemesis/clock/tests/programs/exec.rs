@@ -1,5 +1,6 @@
 //! `clock-exec DIRECTORY SPEED RATE JUMP_SECONDS PROGRAM...` runs a program as a run does a node: on a clock of its own,
 //! in a new process group. Each line of its input, `rate FACTOR` or `jump SECONDS`, changes that clock.
+//! The variable `SLOWEST_RATE` announces the lowest rate.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::os::unix::process::CommandExt as _;
@@ -25,6 +26,9 @@ fn main() -> Result<ExitCode, Box<dyn std::error::Error>> {
         fs::metadata("/proc/self/ns/net")?.ino(),
         true,
     )?;
+    if let Ok(slowest) = env::var("SLOWEST_RATE") {
+        clock.set_slowest_rate(slowest.parse()?);
+    }
     clock.set_rate(rate.parse()?);
     clock.jump(jump.parse::<i64>()? * 1_000_000_000);
     let mut child = Command::new(program)
