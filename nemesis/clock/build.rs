@@ -28,7 +28,7 @@ fn main() {
         ])
         .args(["-Wl,-T,vdso/vdso.ld,-e,timed_entry,-soname,linux-vdso.so.1,--hash-style=both,-Bsymbolic"])
         .args(["-Wl,--no-undefined,--eh-frame-hdr,--build-id=none,-s"])
-        .args(["calls.c", "clock.c", "entry.S", "waits.c"].map(|file| format!("vdso/{file}")))
+        .args(["calls.c", "clock.c", "entry.S", "files.c", "waits.c"].map(|file| format!("vdso/{file}")))
         .arg("-o")
         .arg(image)
         .status();

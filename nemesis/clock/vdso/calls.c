@@ -51,6 +51,16 @@ __attribute__((visibility("hidden"))) long timed_call(Frame *frame) {
     case SYS_setsockopt:
     case SYS_getsockopt:
         return socket_timeout(number, args);
+    case SYS_stat:
+    case SYS_fstat:
+    case SYS_lstat:
+    case SYS_newfstatat:
+    case SYS_statx:
+    case SYS_utime:
+    case SYS_utimes:
+    case SYS_futimesat:
+    case SYS_utimensat:
+        return file_call(number, args, frame);
     default:
         return wait_call(number, args, frame);
     }

@@ -49,6 +49,7 @@ typedef volatile struct frame Frame;
 
 // Makes a system call, and records its result in the frame. Use it for every call that blocks or cannot be repeated.
 long commit(long number, const long args[6], Frame *frame);
+long file_call(long number, long *args, Frame *frame);
 long wait_call(long number, long *args, Frame *frame);
 
 #pragma GCC visibility pop

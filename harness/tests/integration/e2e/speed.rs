@@ -26,6 +26,18 @@ fn write_system(workspace: &Workspace, script: &str) {
     workspace.write("mine.toml", &file);
 }
 
+/// A shell expression for how far the wall clock is ahead of the host's, give or take a second.
+const SKEW_MS: &str =
+    "$(($(date +%s%3N) - $(sed -n 's/^btime //p' /proc/stat)000 - $(cut -d. -f1 /proc/uptime)000))";
+
+/// A schedule in which the clock of n2 jumps ahead by minutes until `stop`, with further faults.
+fn jump(stop: &str, others: &str) -> String {
+    let jump = format!(
+        r#"{{ kind = "clock", variant = "one-ahead", start = "1s", stop = "{stop}", nodes = ["n2"], seed = 2 }}"#
+    );
+    format!("wait-for-load = true\nfault = [{jump}, {others}]")
+}
+
 fn stored_speed(workspace: &Workspace) -> Value {
     serde_json::from_str::<Value>(&workspace.read("store/latest/test.json")).unwrap()["speed"].take()
 }
@@ -87,10 +99,10 @@ mod exclusive {
     #[ignore = "needs an idle machine; run make test-exhaustive"]
     fn a_crash_is_confirmed_only_if_it_also_happens_at_speed_one() {
         let workspace = Workspace::new();
-        // The times of files stay real, so this fails only on an accelerated clock.
+        // The uptime stays real, so this fails only on an accelerated clock.
         write_system(
             &workspace,
-            "while sleep 1; do touch now; [ $(($(date +%s) - $(stat -c %Y now))) -lt 3 ] || exit 7; done",
+            &format!("while sleep 1; do [ {SKEW_MS} -lt 4000 ] || exit 7; done"),
         );
         let (results, output) = workspace.run("mine.toml --speed 5 --rate 60 --time-limit 8s", 3);
         assert_contains(&output, &["repeating the run at speed 1", "unconfirmed"]);
@@ -122,11 +134,11 @@ mod exclusive {
             2
         );
 
-        // This one assumes that the wall clock stays within a tick of the times of files, which stay real.
-        let workspace = Workspace::with_faults(&["clock one-ahead 1s 3s n2"]);
+        // This one assumes that the wall clock never jumps.
+        workspace.write("faults.toml", &jump("4s", ""));
         write_system(
             &workspace,
-            "while sleep 0.1; do t=$(date +%s%3N); touch now; [ $t -lt $(($(date -r now +%s%3N) + 11)) ] || exit 7; done",
+            &format!("while sleep 0.1; do [ {SKEW_MS} -lt 30000 ] || exit 7; done"),
         );
         let (results, _) = workspace.run(run, 4);
         assert_contains(&results.reason, &["n2: script exited with status 7"]);

@@ -20,7 +20,7 @@ pub(super) const TIMERS: [c_long; 8] = [
     libc::SYS_getitimer,
     libc::SYS_alarm,
 ];
-const ALWAYS: [c_long; 9] = [
+const ALWAYS: [c_long; 14] = [
     libc::SYS_clock_gettime,
     libc::SYS_gettimeofday,
     libc::SYS_time,
@@ -29,6 +29,11 @@ const ALWAYS: [c_long; 9] = [
     libc::SYS_times,
     libc::SYS_adjtimex,
     libc::SYS_clock_adjtime,
+    libc::SYS_stat,
+    libc::SYS_fstat,
+    libc::SYS_lstat,
+    libc::SYS_newfstatat,
+    libc::SYS_statx,
     // Its timeouts cannot be intercepted, so the tracer makes this call fail.
     libc::SYS_io_uring_setup,
 ];
@@ -39,7 +44,11 @@ const MILLISECONDS: [(c_long, usize); 3] = [
     (libc::SYS_epoll_pwait, 3),
 ];
 /// Calls with a pointer to a timeout or to file times, and its argument. They stop unless it is null.
-const POINTERS: [(c_long, usize); 12] = [
+const POINTERS: [(c_long, usize); 16] = [
+    (libc::SYS_utime, 1),
+    (libc::SYS_utimes, 1),
+    (libc::SYS_futimesat, 2),
+    (libc::SYS_utimensat, 2),
     (libc::SYS_ppoll, 2),
     (libc::SYS_epoll_pwait2, 3),
     (libc::SYS_select, 4),
