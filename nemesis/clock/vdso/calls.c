@@ -22,6 +22,8 @@ static long socket_timeout(long number, long *args) {
 }
 
 static long clock_status(long number, long *args, struct timex *status) {
+    if (status->modes && status->modes != ADJ_OFFSET_SS_READ)
+        return -EPERM;
     long result = kernel(number, args);
     if (result >= 0) {
         long time = observe(WALL);
@@ -42,6 +44,11 @@ __attribute__((visibility("hidden"))) long timed_call(Frame *frame) {
         return read_time_of_day((void *)args[0], (void *)args[1]);
     case SYS_time:
         return read_seconds((void *)args[0]);
+    // With enough privileges, a program would otherwise write its virtual time to the host's clock.
+    case SYS_clock_settime:
+        return (int)args[0] == CLOCK_REALTIME ? -EPERM : commit(number, args, frame);
+    case SYS_settimeofday:
+        return -EPERM;
     case SYS_times:
         return kernel(number, args) == -EFAULT ? -EFAULT : observe(MONOTONIC) / CLOCK_TICK;
     case SYS_adjtimex:

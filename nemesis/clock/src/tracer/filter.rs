@@ -20,12 +20,14 @@ pub(super) const TIMERS: [c_long; 8] = [
     libc::SYS_getitimer,
     libc::SYS_alarm,
 ];
-const ALWAYS: [c_long; 14] = [
+const ALWAYS: [c_long; 16] = [
     libc::SYS_clock_gettime,
     libc::SYS_gettimeofday,
     libc::SYS_time,
     libc::SYS_nanosleep,
     libc::SYS_clock_nanosleep,
+    libc::SYS_clock_settime,
+    libc::SYS_settimeofday,
     libc::SYS_times,
     libc::SYS_adjtimex,
     libc::SYS_clock_adjtime,

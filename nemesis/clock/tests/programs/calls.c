@@ -18,6 +18,7 @@
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/timerfd.h>
+#include <sys/timex.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -77,6 +78,13 @@ static void reads(void) {
         CHECK(before <= others[i] && others[i] <= now(CLOCK_MONOTONIC));
     CHECK(now(CLOCK_PROCESS_CPUTIME_ID) < 60 * SECOND && FAILS(clock_gettime(12345, &spec), EINVAL));
     printf("%ld\n", seconds[0]);
+}
+
+// The values are invalid, so that the host's clock is safe even if a call reaches the kernel.
+static void writes(void) {
+    CHECK(FAILS(syscall(SYS_clock_settime, CLOCK_REALTIME, &(struct timespec){0, -1}), EPERM));
+    CHECK(FAILS(syscall(SYS_settimeofday, &(struct timeval){0, -1}, 0L), EPERM));
+    CHECK(FAILS(adjtimex(&(struct timex){.modes = ADJ_TICK, .tick = 0}), EPERM));
 }
 
 static void sleeps(void) {
@@ -251,6 +259,6 @@ int main(int count, char **arguments) {
         wait_ns = atol(arguments[1]) * 1000000;
         sigaddset(&alarms, SIGALRM);
         sigprocmask(SIG_BLOCK, &alarms, 0);
-        reads(), sleeps(), cancellation(), futexes(), descriptors(), queues(), timers();
+        reads(), writes(), sleeps(), cancellation(), futexes(), descriptors(), queues(), timers();
     }
 }
