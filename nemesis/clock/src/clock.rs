@@ -94,7 +94,7 @@ impl Clock {
         self.page().reset();
     }
 
-    /// If a process has read the clock or waited on it since its last change, by how many nanoseconds the wall clock was
+    /// If a process has read the clock since its last change, by how many nanoseconds the wall clock was
     /// ahead then.
     #[must_use]
     pub fn seen_skew(&self) -> Option<i64> {

@@ -44,7 +44,7 @@ static long sample(enum kind kind, bool is_observed) {
 }
 
 long now(enum kind kind) {
-    return sample(kind, true);
+    return sample(kind, false);
 }
 
 // A reading that the program receives. The first one after a change confirms that change.

@@ -340,7 +340,7 @@ impl Struck {
                     ns as f64 / 1e6
                 ),
                 None => format!(
-                    "no process of {node} used its clock meanwhile; if its program never does, omit the clock faults"
+                    "no process of {node} read its clock meanwhile; if its program never does, omit the clock faults"
                 ),
             };
             evidence.add(self.seen_ns.is_some(), sentence);

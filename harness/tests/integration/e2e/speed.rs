@@ -68,6 +68,35 @@ fn a_run_at_speed_one_without_clock_faults_is_not_traced() {
     }
 }
 
+/// Writes `mine.toml`: nodes that only run a shell script.
+#[cfg(target_arch = "x86_64")]
+fn write_script(workspace: &Workspace, script: &str) {
+    let file = format!(
+        r#"name = "mine"
+        process = [{{ command = ["sh", "-c", '''{script}'''] }}]
+        test = [{{ command = ["sleep", "0.2"], when = "during" }}]"#
+    );
+    workspace.write("mine.toml", &file);
+}
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn only_a_reading_by_the_program_confirms_a_clock_fault() {
+    let (workspace, run) = (
+        Workspace::new(),
+        "mine.toml --schedule faults.toml --time-limit 5s",
+    );
+    workspace.write("faults.toml", &jump("4s", ""));
+    write_script(&workspace, "exec sleep 1000");
+    assert_contains(
+        &evidence(&workspace.run(run, 3).0),
+        &["no process of n2 read its clock"],
+    );
+    write_script(&workspace, "while sleep 0.1; do date; done");
+    let (_, output) = workspace.run(run, 0);
+    assert!(!output.contains("io_uring"), "{output}");
+}
+
 /// An accelerated run on a busy machine is rightly `unknown`, so these tests run alone.
 #[cfg(target_arch = "x86_64")]
 mod exclusive {
