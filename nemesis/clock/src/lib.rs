@@ -42,6 +42,8 @@ use page::Page;
 
 /// The file in which the tracer lists the programs that bypass their clock.
 const BYPASSES: &str = "bypasses";
+/// The file in which it lists the programs that were refused an `io_uring`.
+const IO_URING_USERS: &str = "io-uring";
 
 #[cfg(not(target_arch = "x86_64"))]
 mod tracer {
@@ -111,6 +113,12 @@ pub fn decelerate() {
 #[must_use]
 pub fn bypasses(directory: &Path) -> Vec<String> {
     distinct_lines(&directory.join(BYPASSES))
+}
+
+/// The programs that tried to create an `io_uring`. That fails, because its timeouts cannot be intercepted.
+#[must_use]
+pub fn refused_io_uring(directory: &Path) -> Vec<String> {
+    distinct_lines(&directory.join(IO_URING_USERS))
 }
 
 fn distinct_lines(file: &Path) -> Vec<String> {

@@ -6,6 +6,7 @@ use splitbrain_clock::Clock;
 use splitbrain_nemesis::network::Namespace;
 use splitbrain_nemesis::process::{ClockControl, find_faketime};
 use splitbrain_nemesis::schedule::{DRIFT, FaultKind};
+use splitbrain_reports::assessment::Limit;
 use splitbrain_systems::Clocks;
 
 use crate::config::test_file::Test;
@@ -57,6 +58,17 @@ pub(super) fn prepare(
 pub(crate) fn bypassed() -> Option<String> {
     let bypasses = splitbrain_clock::bypasses(Path::new(CLOCKS));
     (!bypasses.is_empty()).then(|| format!("virtual clocks do not work here: {}", bypasses.join("; ")))
+}
+
+/// The limit of a run in which programs were refused an `io_uring`, and so ran other code than in production.
+pub(crate) fn io_uring_limit() -> Option<Limit> {
+    let programs = splitbrain_clock::refused_io_uring(Path::new(CLOCKS));
+    let detail = format!(
+        "the io_uring code of {} was not tested, because virtual clocks disable io_uring",
+        programs.join(", ")
+    );
+    let advice = "also run at --speed 1 without clock faults".to_owned();
+    (!programs.is_empty()).then(|| Limit::of_configuration("io-uring", detail, Some(advice)))
 }
 
 pub(crate) fn no_faketime() -> Failure {

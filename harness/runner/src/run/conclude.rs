@@ -292,6 +292,7 @@ impl<'a> Conclusion<'a> {
         let (test, all) = (self.test, &mut self.results.assessment.limits);
         all.splice(0..0, limits::of_test(test));
         all.extend(self.leases.as_ref().and_then(|it| it.limit(test)));
+        all.extend(clocks::io_uring_limit());
         if self.recorded.after.weights != test.weights() {
             all.push(Limit::of_configuration(
                 "cas",

@@ -97,6 +97,26 @@ fn only_a_reading_by_the_program_confirms_a_clock_fault() {
     assert!(!output.contains("io_uring"), "{output}");
 }
 
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn a_refused_io_uring_is_a_limit() {
+    let workspace = Workspace::new();
+    workspace.write("faults.toml", &jump("4s", ""));
+    workspace.write(
+        "ring.c",
+        "#include <unistd.h>\nint main(void) { syscall(425, 1, 0); }",
+    );
+    let mut compiler = std::process::Command::new("cc");
+    let compiler = compiler
+        .arg(workspace.path("ring.c"))
+        .arg("-o")
+        .arg(workspace.path("ring"));
+    assert!(compiler.status().unwrap().success());
+    write_script(&workspace, "{{ dir }}/ring; while sleep 0.1; do date; done");
+    let (_, output) = workspace.run("mine.toml --schedule faults.toml --time-limit 5s", 0);
+    assert_contains(&output, &["the io_uring code of ring was not tested"]);
+}
+
 /// An accelerated run on a busy machine is rightly `unknown`, so these tests run alone.
 #[cfg(target_arch = "x86_64")]
 mod exclusive {

@@ -36,7 +36,7 @@ use self::sockets::Sockets;
 use self::timers::Timers;
 use self::tracee::{NO_CALL, Registers, Stop, Tracee};
 use crate::page::{BASE, IMAGE, IMAGE_SIZE, Page};
-use crate::{BYPASSES, clock};
+use crate::{BYPASSES, IO_URING_USERS, clock};
 
 /// Symbols of the sanitizers, which trace their own process or reserve the address of the vDSO.
 const SANITIZERS: [&str; 5] = [
@@ -275,6 +275,7 @@ impl<'scope, 'env> Tracer<'scope, 'env> {
         let registers = tracee.registers()?;
         if registers.orig_rax == libc::SYS_io_uring_setup as u64 {
             // Programs fall back to the calls that are intercepted, as they do in Docker.
+            self.context.record(IO_URING_USERS, tracee, "");
             let rax = tracee::encoded(Err(Errno::ENOSYS));
             tracee.set_registers(Registers {
                 orig_rax: NO_CALL,

@@ -73,6 +73,7 @@ fn every_call_agrees_with_the_clock() {
         assert_jumped(wall[0], clock.2);
         assert!(start.elapsed() < Duration::from_secs(300));
         assert_eq!(splitbrain_clock::bypasses(directory.path()), [""; 0]);
+        assert_eq!(splitbrain_clock::refused_io_uring(directory.path()), ["calls"]);
     }
 }
 
