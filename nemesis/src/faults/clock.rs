@@ -11,7 +11,7 @@
 //!
 //! A node uses only differences between readings of its own clock. A clock is therefore healed when it runs at the
 //! correct rate and no longer jumps. It keeps the offset that it has accumulated. Only the jump of a virtual clock is
-//! reverted, because it can be hours.
+//! reverted, because it can be hours. A restart heals only the clock of a bundled node.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -205,8 +205,8 @@ impl Fault for Clock {
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         self.join();
         for struck in &mut self.struck {
-            // The clock of a restarted process was never skewed.
             let (is_same, patience) = match arena.nodes.state(struck.node)? {
+                _ if struck.control.survives_restart() => (true, PATIENCE),
                 NodeState::Running { pid } => (pid == struck.bent.pid, PATIENCE),
                 // It executes the command when it resumes, and other faults must not wait for that.
                 NodeState::Paused { pid } => (pid == struck.bent.pid, NO_PATIENCE),
@@ -235,17 +235,29 @@ impl Fault for Clock {
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        for Struck { node, bent, .. } in &self.struck {
-            match arena.nodes.state(*node)? {
-                NodeState::Running { pid } if pid == bent.pid => match right_clock::rate(arena, *node)? {
-                    Ok(sentence) => evidence.add(true, format!("after healing, {node}: {sentence}")),
-                    Err(sentence) => evidence.add(false, format!("after healing, {node}: {sentence}")),
-                },
+        for Struck {
+            node, bent, control, ..
+        } in &self.struck
+        {
+            let state = arena.nodes.state(*node)?;
+            // A virtual clock is read from outside, whatever the state of its node.
+            if control.as_virtual().is_some()
+                || matches!(state, NodeState::Running { pid } if pid == bent.pid)
+            {
+                let rate = right_clock::rate(arena, *node)?;
+                let (Ok(sentence) | Err(sentence)) = &rate;
+                evidence.add(rate.is_ok(), format!("after healing, {node}: {sentence}"));
+                continue;
+            }
+            match state {
                 NodeState::Paused { pid } if pid == bent.pid => {
                     let sentence = "is paused: its clock is restored when it resumes, and verified at the end of the \
                          run";
                     evidence.sentences.push(format!("{node} {sentence}"));
                 }
+                _ if control.survives_restart() => evidence.sentences.push(format!(
+                    "{node} has stopped or restarted: its clock is restored, and verified at the end of the run"
+                )),
                 _ => evidence.sentences.push(format!(
                     "{node} has restarted, and the new process has its own clock"
                 )),

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 
 use super::preload::PreloadedClock;
-use super::virtual_clock::VirtualClock;
+use super::virtual_clock;
 
 /// Controls the clock of a node. Clones refer to the same clock.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ enum Means {
     Socket(PathBuf),
     /// A preloaded library intercepts the program's clock calls.
     Preload(Arc<PreloadedClock>),
-    Virtual(Arc<VirtualClock>),
+    Virtual(Arc<splitbrain_clock::Clock>),
 }
 
 /// The exclusive right to skew a clock, until this value is dropped.
@@ -75,7 +75,7 @@ impl fmt::Display for ClockOrder {
 /// A reading of a node's clock, taken between two instants of the harness's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockReading {
-    /// The process whose clock it is.
+    /// The process whose clock it is, or 0 for a virtual clock.
     pub pid: u32,
     /// When the command was sent.
     pub asked: Instant,
@@ -128,13 +128,13 @@ impl ClockControl {
     /// The virtual clock of a node's network namespace.
     #[must_use]
     pub fn of_virtual(clock: splitbrain_clock::Clock) -> Self {
-        Self::by(Means::Virtual(Arc::new(VirtualClock { clock, pid: 0.into() })))
+        Self::by(Means::Virtual(Arc::new(clock)))
     }
 
     /// The virtual clock, if it is one.
     pub(crate) fn as_virtual(&self) -> Option<&splitbrain_clock::Clock> {
         match &self.means {
-            Means::Virtual(it) => Some(&it.clock),
+            Means::Virtual(clock) => Some(clock),
             Means::Socket(_) | Means::Preload(_) => None,
         }
     }
@@ -157,26 +157,16 @@ impl ClockControl {
         }
     }
 
-    /// Resets the clock for the next process.
-    pub(super) fn renew(&self) -> io::Result<()> {
-        match &self.means {
-            // Each process of the node has its own clock.
-            Means::Socket(_) => Ok(()),
-            Means::Preload(clock) => clock.renew(),
-            Means::Virtual(it) => {
-                it.pid.store(0, Ordering::Relaxed);
-                it.clock.reset();
-                Ok(())
-            }
-        }
+    /// Whether the clock keeps its skew when the node restarts. A bundled node keeps its clock in its own process.
+    #[must_use]
+    pub fn survives_restart(&self) -> bool {
+        !matches!(self.means, Means::Socket(_))
     }
 
-    /// Records the process that now uses this clock.
+    /// Records the process that now uses this clock, or 0 while one is being started.
     pub(super) fn started(&self, pid: u32) {
-        match &self.means {
-            Means::Socket(_) => {}
-            Means::Preload(clock) => clock.started(pid),
-            Means::Virtual(it) => it.pid.store(pid, Ordering::Relaxed),
+        if let Means::Preload(clock) = &self.means {
+            clock.started(pid);
         }
     }
 
@@ -196,7 +186,7 @@ impl ClockControl {
         let socket = match &self.means {
             Means::Socket(socket) => socket,
             Means::Preload(clock) => return clock.order(order),
-            Means::Virtual(clock) => return Ok(clock.order(order)),
+            Means::Virtual(clock) => return Ok(virtual_clock::order(clock, order)),
         };
         let Answered {
             pid,

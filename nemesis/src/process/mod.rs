@@ -309,9 +309,7 @@ impl NodeProcess {
         self.logs_before = log_tail::Lengths::of(&self.logs);
         self.descendants.iter_mut().for_each(Descendants::restart);
         if let Some(clock) = &self.clock {
-            clock
-                .renew()
-                .map_err(|source| self.io("resetting its clock", source))?;
+            clock.started(0);
         }
         let spawned = match &self.disk {
             Some(disk) => disk.spawn(&mut self.command),

@@ -98,13 +98,6 @@ impl PreloadedClock {
             .env("FAKETIME_FORCE_MONOTONIC_FIX", "0");
     }
 
-    /// Resets the clock, so that the next process starts without skew, like a bundled node.
-    pub(super) fn renew(&self) -> io::Result<()> {
-        // No clock can be read until the next process runs.
-        self.pid.store(0, Ordering::Relaxed);
-        self.bend(|bend| (bend.gained_us, bend.rate) = (0.0, 1.0))
-    }
-
     /// Records the program's current process.
     pub(super) fn started(&self, pid: u32) {
         self.pid.store(pid, Ordering::Relaxed);
@@ -261,17 +254,14 @@ mod tests {
     }
 
     #[test]
-    fn the_next_process_has_a_clock_that_is_right() {
+    fn the_clock_is_kept_and_can_be_changed_between_two_processes() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("clock");
         let clock = PreloadedClock::new("/nowhere".into(), file.clone()).unwrap();
         // There is no process to read the clock from, but the commands still take effect.
         clock.order(ClockOrder::Jump(-500_000)).unwrap_err();
-        clock.order(ClockOrder::Rate(1.08)).unwrap_err();
-        assert_ne!(fs::read_to_string(&file).unwrap(), "+0.000000");
-        clock.renew().unwrap();
-        thread::sleep(3 * DRIFT_STEP);
-        assert_eq!(fs::read_to_string(&file).unwrap(), "+0.000000");
+        clock.started(0);
+        assert_eq!(fs::read_to_string(&file).unwrap(), "-0.500000");
     }
 
     #[test]

@@ -71,7 +71,7 @@ impl Tolerance {
     fn of_events(test: &Test, events: &[NemesisEvent]) -> Self {
         let is_monotonic = test.spec().is_some_and(|spec| spec.monotonic_leases);
         let kinds = test.schedule.kinds();
-        // A restart resets the clock of a node.
+        // A restart resets the clock of a bundled node.
         let has_one_clock = test.all_nodes().len() == 1 && kinds.iter().all(|kind| kind.strikes_clocks());
         let mut tolerance = Self::default();
         for event in events {

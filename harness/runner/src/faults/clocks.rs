@@ -1,5 +1,5 @@
-//! The clocks of the nodes, read all the while in runs whose faults bend them: for the page to show, and for nobody to
-//! judge by. What proves a fault, the fault reads itself.
+//! Samples the clocks of the nodes for the report's plot, in runs with clock faults. No verdict depends on these readings:
+//! each fault takes its own.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,8 +18,8 @@ use crate::history::NemesisLog;
 
 /// How often the clocks are read.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// How long a node may take to answer. One that is paused does not.
-const PATIENCE: Duration = Duration::from_millis(20);
+/// The timeout of a reading. A paused node does not respond.
+const TIMEOUT: Duration = Duration::from_millis(20);
 
 /// Reads clocks until it is dropped.
 #[derive(Debug)]
@@ -30,23 +30,25 @@ pub(crate) struct ClockReader {
 }
 
 impl ClockReader {
-    /// Begins.
+    /// Starts the thread.
     ///
     /// # Errors
-    /// If there can be no thread.
+    /// If the thread cannot be created.
     pub(crate) fn start(cluster: Arc<Cluster>, log: Arc<NemesisLog>, clock: Clock) -> io::Result<Self> {
         let (stop, stopped) = mpsc::channel::<()>();
         let read = move || {
-            // The first reading of each node's present process.
+            // The first reading of each node's current clock.
             let mut first: BTreeMap<Node, ClockReading> = BTreeMap::new();
             while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 for node in cluster.processes().nodes() {
-                    let control = cluster.processes().clock(node);
-                    let Some(Ok(reading)) = control.map(|at| at.order(ClockOrder::Show, PATIENCE)) else {
+                    let Some(control) = cluster.processes().clock(node) else {
+                        continue;
+                    };
+                    let Ok(reading) = control.order(ClockOrder::Show, TIMEOUT) else {
                         continue;
                     };
                     let before = first.entry(node).or_insert(reading);
-                    if before.pid != reading.pid {
+                    if before.pid != reading.pid && !control.survives_restart() {
                         *before = reading;
                     }
                     log.write(&gained(node, before, &reading, clock));
@@ -65,14 +67,14 @@ impl Drop for ClockReader {
     fn drop(&mut self) {
         drop(self.stop.take());
         if let Some(thread) = self.thread.take() {
-            // A panic was printed by itself, and takes nothing but a plot.
+            // A panic has been printed, and only the plot is lost.
             let _ = thread.join();
         }
     }
 }
 
 fn gained(node: Node, before: &ClockReading, now: &ClockReading, clock: Clock) -> NemesisEvent {
-    // A clock has gained nothing on itself.
+    // The first reading is the reference.
     let (least_us, most_us) = match before == now {
         true => (0, 0),
         false => {

@@ -117,6 +117,28 @@ fn a_refused_io_uring_is_a_limit() {
     assert_contains(&output, &["the io_uring code of ring was not tested"]);
 }
 
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn a_node_restarts_on_its_wrong_clock_and_is_healed_later() {
+    let (workspace, run) = (
+        Workspace::new(),
+        "mine.toml --schedule faults.toml --time-limit 10s",
+    );
+    let kill = |start, stop, jump_stop| {
+        let kill = format!(r#"{{ kind = "kill", variant = "all", start = "{start}", stop = "{stop}" }}"#);
+        workspace.write("faults.toml", &jump(jump_stop, &kill));
+    };
+    write_script(
+        &workspace,
+        &format!("[ {SKEW_MS} -lt 30000 ] || exit 7; while sleep 0.1; do date; done"),
+    );
+    kill("2s", "2200ms", "9s");
+    assert_contains(&workspace.run(run, 4).0.reason, &["n2", "status 7"]);
+    // The jump ends while the node is down.
+    kill("3s", "6s", "4s");
+    workspace.run(run, 0);
+}
+
 /// An accelerated run on a busy machine is rightly `unknown`, so these tests run alone.
 #[cfg(target_arch = "x86_64")]
 mod exclusive {
