@@ -2,6 +2,9 @@
 //! one, so no check depends on the machine's load.
 #![cfg(target_arch = "x86_64")]
 
+mod changes;
+mod kernel;
+
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
