@@ -1,7 +1,8 @@
 //! Leases, one per key. `grant ms` completes with `{:ttl ms :term n}`: the TTL that the server chose, which may be
-//! longer, and the term of its leader. `renew` and `read` complete with whether the lease is still held. A `renew`
+//! differ, and the term of its leader. `renew` and `read` complete with whether the lease is still held. A `renew`
 //! that succeeded while clocks were skewed may complete with `:untimed`: it may extend its lease, but need not. A `read`
-//! with the argument `:untimed` does not show that a lease expired late.
+//! with the argument `:untimed` does not show that a lease expired late. A grant's `:least-ttl` replaces its TTL as the
+//! least duration, if a fast clock may have shortened that.
 //!
 //! A lease begins no earlier than the invocation of its grant or renewal, which gives an exact lower bound for its
 //! expiry. There is no such upper bound, because an unavailable system revokes nothing and a new leader restarts every
@@ -24,15 +25,20 @@ const LATE_TTLS: u64 = 2;
 const GRACE_NS: u64 = 5_000 * NS_PER_MS;
 /// Of a gap between two grants, only this much counts as availability.
 const GAP_MAX_NS: u64 = 500 * NS_PER_MS;
+/// An overdue lease that outlives this many grants of one leader, spread over the time allowed for its expiry, makes the
+/// verdict unknown. An outage explains each gap between two of them, but so many outages are unlikely.
+const SPARSE_GRANTS_MIN: u64 = 4;
 /// The memory of a grant or a renewal.
 const BYTES_PER_UPDATE: usize = 160;
 
 const EARLY_UNCHECKED: &str = "early expiry was not checked, because the duration of the leases is unknown";
+const OVERDUE: &str =
+    "a lease was held long after its TTL, but the leader may have been unavailable meanwhile";
 
 pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(
         &["granted", "renewed", "expired"],
-        &["early-expiry", "revived-lease", "late-expiry"],
+        &["early-expiry", "revived-lease", "late-expiry", "unexpected-lease"],
     );
     let (calls, mut leases, mut updates) = (whole.calls, Leases::default(), 0);
     calls.each(|at, call| {
@@ -41,32 +47,34 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
         updates += usize::from(&*call.f != "read");
         Ok(whole.budget.spend(updates * BYTES_PER_UPDATE)?)
     })?;
-    let mut is_any_held = false;
+    let (mut is_any_held, mut is_any_expired) = (false, false);
     calls.each(|at, call| {
-        if &*call.f == "read" && is_held(call) == Ok(Some(true)) {
-            is_any_held = true;
-            leases.check_held(calls, at, call, &mut findings);
+        let is_current = call.invoked_ns >= leases.by_key.entry(&call.key).since_ns;
+        match is_held(call).ok().flatten().filter(|_| is_current) {
+            Some(true) => {
+                is_any_held |= &*call.f == "read";
+                leases.check_held(calls, at, call, &mut findings);
+            }
+            Some(false) => is_any_expired |= leases.check_absent(calls, at, call, &mut findings),
+            None => {}
         }
         Ok(whole.budget.spend(0)?)
     })?;
-    let granted = leases.by_key.list.iter();
-    let granted: Vec<_> = granted
-        .filter_map(|(key, lease)| Some((key, lease.as_ref()?)))
-        .collect();
-    for (key, lease) in &granted {
-        findings.count("expired", lease.expired.is_some().into());
-        lease.check_expiry(calls, key.as_ref(), &mut findings);
-    }
     if !calls.has_times() {
         findings.doubt(|| {
             "leases cannot be checked without timestamps; record `:time` in nanoseconds".to_owned()
         });
-    } else if !is_any_held || granted.iter().all(|(_, lease)| lease.expired.is_none()) {
+    } else if !is_any_held || !is_any_expired {
         findings.doubt(|| {
             "the history needs a read of a held lease and one of an expired lease; run for longer".to_owned()
         });
     }
-    Ok(findings.report(granted.len()))
+    let granted = leases
+        .by_key
+        .list
+        .iter()
+        .filter(|(_, lease)| lease.grant.is_some());
+    Ok(findings.report(granted.count()))
 }
 
 /// The result of a successful `renew` or `read`.
@@ -74,50 +82,61 @@ fn is_held(call: &Call) -> Result<Option<bool>, String> {
     match answer(call) {
         None => Ok(None),
         Some(Datum::Bool(is_held)) => Ok(Some(*is_held)),
-        Some(Datum::Keyword(name)) if &**name == "untimed" && &*call.f == "renew" => Ok(None),
+        Some(answer) if is_untimed(answer) && &*call.f == "renew" => Ok(Some(true)),
         Some(other) => Err(wrong_value(call, "true or false", other)),
     }
+}
+
+fn is_untimed(value: &Datum) -> bool {
+    matches!(value, Datum::Keyword(name) if &**name == "untimed")
 }
 
 fn duration_ns(ms: &Datum) -> Option<u64> {
     Some(u64::try_from(ms.as_int()?).ok()?.saturating_mul(NS_PER_MS))
 }
 
-/// An acknowledged lease.
-struct Lease {
-    /// The position and the end of its grant.
-    grant: (u32, u64),
+/// A time, and the call that began or ended then.
+type Moment = (u64, u32);
+
+/// A grant that may have taken effect.
+#[derive(Clone, Copy)]
+struct Grant {
+    start: Moment,
     /// The requested TTL, unless skewed clocks make it meaningless.
     requested_ns: Option<u64>,
-    granted_ns: u64,
-    /// The position and the start of the last grant or renewal that succeeded.
-    started: (u32, u64),
+    /// The TTL that the server chose, if it responded.
+    granted_ns: Option<u64>,
+    /// The least duration of that TTL on the client's clock.
+    least_ns: Option<u64>,
+}
+
+/// What is known about one key.
+#[derive(Default)]
+struct Lease {
+    grant: Option<Grant>,
+    /// The start of a grant that repeats an indeterminate one. Earlier calls may concern another lease.
+    since_ns: u64,
+    /// The earliest end and the latest start of the calls that show it held.
+    first_held: Option<Moment>,
+    last_held: Option<Moment>,
+    /// The latest time at which its TTL certainly began or began again.
+    started: Option<Moment>,
     /// For the grant and each renewal that may have taken effect: its start, and the latest end so far.
     extensions: Vec<(u64, u64)>,
-    /// The end and the position of the first response that reported it as expired.
-    expired: Option<(u64, u32)>,
+    /// The latest start of a call that found it absent.
+    last_absent_ns: Option<u64>,
+    is_expired: bool,
 }
 
 impl Lease {
-    fn check_expiry(&self, calls: &impl Source, key: Option<&Datum>, findings: &mut Findings) {
-        let (Some(ttl_ns), true) = (self.requested_ns, calls.has_times()) else {
-            return findings.warn(EARLY_UNCHECKED);
-        };
-        let (started, start_ns) = self.started;
-        let due_ns = start_ns.saturating_add(ttl_ns - ttl_ns / DRIFT_ONE_IN);
-        if let Some((end_ns, at)) = self.expired.filter(|(end_ns, _)| *end_ns < due_ns) {
-            findings.found("early-expiry", || {
-                let reason = format!(
-                    "{} found the lease expired at least {} ms early: `{}` by {} had succeeded with a TTL of {} ms",
-                    calls.who(at),
-                    (due_ns - end_ns) / NS_PER_MS,
-                    calls.call(started).f,
-                    calls.who(started),
-                    ttl_ns / NS_PER_MS
-                );
-                Example::new([self.grant.0, started, at], reason).on(key)
-            });
-        }
+    fn note_held(&mut self, start: Moment, end_ns: u64) {
+        self.first_held = self.first_held.into_iter().chain([(end_ns, start.1)]).min();
+        self.last_held = self.last_held.max(Some(start));
+    }
+
+    fn extend(&mut self, start_ns: u64, end_ns: u64) {
+        let latest_ns = self.extensions.last().map_or(0, |extension| extension.1);
+        self.extensions.push((start_ns, latest_ns.max(end_ns)));
     }
 }
 
@@ -145,59 +164,90 @@ impl Term {
             _ => 0,
         }
     }
+
+    /// How many grants began in this interval, at least `gap_ns` apart. It counts up to [`SPARSE_GRANTS_MIN`].
+    fn sparse_grants(&self, from_ns: u64, until_ns: u64, gap_ns: u64) -> u64 {
+        let next = |from_ns: u64| {
+            let grant = self
+                .grants
+                .get(self.grants.partition_point(|grant| grant.0 < from_ns))?;
+            (grant.0 <= until_ns).then_some(grant.0)
+        };
+        let starts = std::iter::successors(next(from_ns), |start_ns| next(start_ns.saturating_add(gap_ns)));
+        starts.take(SPARSE_GRANTS_MIN as usize).count() as u64
+    }
 }
 
 #[derive(Default)]
 struct Leases {
-    by_key: Objects<Option<Lease>>,
+    by_key: Objects<Lease>,
     terms: BTreeMap<Option<i64>, Term>,
+    /// The least TTL that a server chose below the requested one. An indeterminate grant may have received it too.
+    shortened_ns: Option<u64>,
 }
 
 impl Leases {
     fn record(&mut self, at: u32, call: &Call, findings: &mut Findings) -> Result<(), String> {
-        let end_ns = call.end_ns().unwrap_or(u64::MAX);
+        let (start, end_ns) = ((call.invoked_ns, at), call.end_ns().unwrap_or(u64::MAX));
         let is_held = match &*call.f {
+            "grant" if call.outcome == Outcome::Fail => return Ok(()),
             "grant" => return self.grant(at, call, end_ns, findings),
             "renew" | "read" => is_held(call)?,
             _ => return Err(no_such("lease-expiry", call, "grant, renew and read")),
         };
-        let Some(lease) = self.by_key.entry(&call.key) else {
-            return Ok(());
-        };
-        if &*call.f == "renew" && call.outcome != Outcome::Fail {
-            let latest_ns = lease.extensions.last().map_or(0, |extension| extension.1);
-            lease.extensions.push((call.invoked_ns, latest_ns.max(end_ns)));
-            if is_held == Some(true) {
-                findings.count("renewed", 1);
-                lease.started = (at, call.invoked_ns);
-            }
+        let lease = self.by_key.entry(&call.key);
+        match is_held {
+            Some(true) => lease.note_held(start, end_ns),
+            Some(false) => lease.last_absent_ns = Some(call.invoked_ns),
+            None => {}
         }
-        // A call that overlaps the grant may have come before it.
-        if is_held == Some(false) && call.invoked_ns > lease.grant.1 {
-            lease.expired = lease.expired.into_iter().chain([(end_ns, at)]).min();
+        if &*call.f == "renew" && call.outcome != Outcome::Fail {
+            lease.extend(call.invoked_ns, end_ns);
+            if answer(call) == Some(&Datum::Bool(true)) {
+                findings.count("renewed", 1);
+                lease.started = Some(start);
+            }
         }
         Ok(())
     }
 
     fn grant(&mut self, at: u32, call: &Call, end_ns: u64, findings: &mut Findings) -> Result<(), String> {
-        let lease = self.by_key.entry(&call.key);
-        if lease.is_some() && call.outcome != Outcome::Fail {
+        let (lease, start) = (self.by_key.entry(&call.key), (call.invoked_ns, at));
+        if lease.grant.is_some_and(|grant| grant.granted_ns.is_some()) {
             return Err("this lease was already granted; give each `grant` its own `:key`".to_owned());
         }
+        let granted_ns = answer(call).map(|answer| {
+            duration_ns(answer.get("ttl").unwrap_or(answer))
+                .ok_or_else(|| wrong_value(call, "milliseconds or {:ttl ms :term n}", answer))
+        });
+        let (requested_ns, granted_ns) = (duration_ns(&call.argument), granted_ns.transpose()?);
+        if lease.grant.is_some() {
+            *lease = Lease {
+                since_ns: call.invoked_ns,
+                ..Lease::default()
+            };
+        }
+        let least_ns = answer(call)
+            .and_then(|answer| duration_ns(answer.get("least-ttl")?))
+            .or(granted_ns);
+        lease.grant = Some(Grant {
+            start,
+            requested_ns,
+            granted_ns,
+            least_ns,
+        });
+        lease.started = lease.started.max(Some(start));
         let Some(answer) = answer(call) else {
             return Ok(());
         };
-        let granted_ns = duration_ns(answer.get("ttl").unwrap_or(answer));
-        *lease = Some(Lease {
-            grant: (at, end_ns),
-            requested_ns: duration_ns(&call.argument),
-            granted_ns: granted_ns
-                .ok_or_else(|| wrong_value(call, "milliseconds or {:ttl ms :term n}", answer))?,
-            started: (at, call.invoked_ns),
-            extensions: vec![(call.invoked_ns, end_ns)],
-            expired: None,
-        });
+        lease.note_held(start, end_ns);
+        lease.extend(call.invoked_ns, end_ns);
+        let shortened_ns = least_ns.filter(|_| least_ns < requested_ns);
+        self.shortened_ns = self.shortened_ns.into_iter().chain(shortened_ns).min();
         findings.count("granted", 1);
+        if requested_ns.is_none() {
+            findings.warn(EARLY_UNCHECKED);
+        }
         let term = self.terms.entry(answer.get("term").and_then(Datum::as_int));
         let term = term.or_insert(Term {
             established_ns: end_ns,
@@ -207,44 +257,110 @@ impl Leases {
         Ok(())
     }
 
-    /// Checks a read that found its lease held.
-    fn check_held(&mut self, calls: &impl Source, at: u32, call: &Call, findings: &mut Findings) {
-        let Some(lease) = &*self.by_key.entry(&call.key) else {
-            return;
+    /// Checks a call that found its lease absent, and returns whether that is the first to show its expiry. The calls
+    /// must be passed in invocation order.
+    fn check_absent(&mut self, calls: &impl Source, at: u32, call: &Call, findings: &mut Findings) -> bool {
+        let (lease, end_ns) = (self.by_key.entry(&call.key), call.end_ns().unwrap_or(u64::MAX));
+        let (Some(grant), Some(first_held), Some(last_held), Some((started_ns, started))) =
+            (lease.grant, lease.first_held, lease.last_held, lease.started)
+        else {
+            return false;
         };
-        if let Some((_, expired)) = lease.expired.filter(|(end_ns, _)| *end_ns < call.invoked_ns) {
+        let ttl_ns = grant
+            .requested_ns
+            .filter(|_| calls.has_times())
+            .map(|requested_ns| {
+                (grant.least_ns).unwrap_or(requested_ns.min(self.shortened_ns.unwrap_or(u64::MAX)))
+            });
+        let due_ns = ttl_ns.map_or(0, |ttl_ns| {
+            started_ns.saturating_add(ttl_ns - ttl_ns / DRIFT_ONE_IN)
+        });
+        if call.invoked_ns <= first_held.0 {
+            // If it cannot have followed the expiry, it preceded the grant.
+            if end_ns < due_ns.max(last_held.0) {
+                lease.started = lease.started.max(Some((call.invoked_ns, at)));
+            }
+            return false;
+        }
+        if end_ns < due_ns {
+            findings.found("early-expiry", || {
+                let reason = format!(
+                    "{} found the lease expired at least {} ms early: its TTL of {} ms began no earlier than `{}` by {}",
+                    calls.who(at),
+                    (due_ns - end_ns) / NS_PER_MS,
+                    ttl_ns.unwrap_or_default() / NS_PER_MS,
+                    calls.call(started).f,
+                    calls.who(started),
+                );
+                Example::new([grant.start.1, first_held.1, started, at], reason).on(call.key.as_ref())
+            });
+        } else if end_ns < last_held.0 {
             findings.found("revived-lease", || {
-                let (later, earlier) = (calls.who(at), calls.who(expired));
+                let (later, earlier) = (calls.who(last_held.1), calls.who(at));
                 let reason = format!("{later} found the lease held after {earlier} had found it expired");
-                Example::new([lease.grant.0, expired, at], reason).on(call.key.as_ref())
+                Example::new([grant.start.1, first_held.1, at, last_held.1], reason).on(call.key.as_ref())
             });
         }
-        let end_ns = call.end_ns().unwrap_or(u64::MAX);
-        let started = lease
-            .extensions
-            .partition_point(|extension| extension.0 <= end_ns);
-        let Some(&(_, extended_ns)) = lease.extensions[..started].last() else {
+        let is_first = !std::mem::replace(&mut lease.is_expired, true);
+        findings.count("expired", is_first.into());
+        is_first
+    }
+
+    /// Checks a call that found its lease held.
+    fn check_held(&mut self, calls: &impl Source, at: u32, call: &Call, findings: &mut Findings) {
+        let (lease, end_ns) = (&*self.by_key.entry(&call.key), call.end_ns().unwrap_or(u64::MAX));
+        let Some(grant) = lease.grant.filter(|grant| grant.start.0 <= end_ns) else {
+            return findings.found("unexpected-lease", || {
+                let reason = format!(
+                    "{} found a lease held that no op could have granted by then",
+                    calls.who(at)
+                );
+                Example::new([at], reason).on(call.key.as_ref())
+            });
+        };
+        let (Some(ttl_ns), Some((first_held_ns, _))) =
+            (grant.granted_ns.or(grant.requested_ns), lease.first_held)
+        else {
             return;
         };
-        let limit_ns = lease
-            .granted_ns
-            .saturating_mul(LATE_TTLS)
-            .saturating_add(GRACE_NS);
+        let extensions = &lease.extensions[..lease.extensions.partition_point(|it| it.0 <= end_ns)];
+        let extended_ns = extensions.last().map_or(0, |it| it.1).max(first_held_ns);
+        let limit_ns = ttl_ns.saturating_mul(LATE_TTLS).saturating_add(GRACE_NS);
         let age_ns = call.invoked_ns.saturating_sub(extended_ns);
-        let is_late = |term: &Term| term.available_ns(extended_ns, call.invoked_ns) > limit_ns;
-        let is_timed = !matches!(&call.argument, Datum::Keyword(name) if &**name == "untimed");
-        if is_timed && age_ns > limit_ns && self.terms.values().any(is_late) {
-            findings.found("late-expiry", || {
+        if age_ns <= limit_ns || is_untimed(&call.argument) {
+            return;
+        }
+        let fact = || {
+            let (who, ttl_ms, age_ms) = (calls.who(at), ttl_ns / NS_PER_MS, age_ns / NS_PER_MS);
+            format!("{who} found a lease of {ttl_ms} ms still held {age_ms} ms after it was last extended")
+        };
+        // Without a response, the TTL may be longer than the requested one.
+        let is_late = |term: &Term| {
+            grant.granted_ns.is_some() && term.available_ns(extended_ns, call.invoked_ns) > limit_ns
+        };
+        if self.terms.values().any(is_late) {
+            return findings.found("late-expiry", || {
+                let limit_ms = limit_ns / NS_PER_MS;
                 let reason = format!(
-                    "{} found a lease of {} ms still held {} ms after it was last extended, although one leader \
-                     was available for more than {} ms of that time",
-                    calls.who(at),
-                    lease.granted_ns / NS_PER_MS,
-                    age_ns / NS_PER_MS,
-                    limit_ns / NS_PER_MS
+                    "{}, although one leader was available for more than {limit_ms} ms of that time",
+                    fact()
                 );
-                Example::new([lease.grant.0, at], reason).on(call.key.as_ref())
+                Example::new([grant.start.1, at], reason).on(call.key.as_ref())
             });
+        }
+        let (due_ns, gap_ns) = (
+            extended_ns.saturating_add(ttl_ns),
+            limit_ns / (SPARSE_GRANTS_MIN - 1),
+        );
+        let is_outlived =
+            |term: &Term| term.sparse_grants(due_ns, call.invoked_ns, gap_ns) == SPARSE_GRANTS_MIN;
+        let is_in_one_term = self.terms.values().all(|term| term.established_ns <= extended_ns);
+        let never_expired = is_in_one_term && lease.last_absent_ns < Some(call.invoked_ns);
+        match never_expired || self.terms.values().any(is_outlived) {
+            true => findings.doubt(|| {
+                format!("{}, but too few grants show that one leader was available; grant leases more often, and read each until it expires", fact())
+            }),
+            false => findings.warn(OVERDUE),
         }
     }
 }

@@ -317,7 +317,8 @@ fn a_lease_is_late_only_after_one_leader_was_available_for_long() {
     let (same, next) = ("{:ttl 1000 :term 1}", "{:ttl 1000 :term 2}");
     assert_eq!(late(100, same, &[]), "late-expiry");
     assert_eq!(late(100, next, &[]), "valid");
-    assert_eq!(late(2_000, same, &[]), "valid");
+    assert_eq!(late(2_500, same, &[]), "valid");
+    assert_eq!(late(1_250, same, &[]), "unknown");
     assert_eq!(late(100, same, &[(50, 1, "renew", "nil")]), "valid");
     assert_eq!(late(100, same, &[(5_050, 1, "renew", "true")]), "valid");
 }

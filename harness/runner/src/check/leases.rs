@@ -108,16 +108,15 @@ impl Tolerance {
 
     /// Reduces a call to what is certain about the duration of its lease.
     pub(super) fn apply(&mut self, call: &mut Call) {
-        let requested_ms = call
-            .argument
-            .as_int()
-            .filter(|_| matches!(&*call.f, "acquire" | "grant"));
-        let requested_ns = requested_ms
-            .and_then(|ms| u64::try_from(ms).ok())
+        let is_request = matches!(&*call.f, "acquire" | "grant");
+        let answer = call.answer.as_ref().filter(|_| &*call.f == "grant");
+        let granted_ms = answer.and_then(|answer| answer.get("ttl").unwrap_or(answer).as_int());
+        let duration_ns = (call.argument.as_int().max(granted_ms))
+            .and_then(|ms| u64::try_from(ms).ok().filter(|_| is_request))
             .map(|ms| ms.saturating_mul(1_000_000));
-        self.longest_ns = self.longest_ns.max(requested_ns.unwrap_or(0));
+        self.longest_ns = self.longest_ns.max(duration_ns.unwrap_or(0));
         let start_ns = call.invoked_ns;
-        let end_ns = start_ns.saturating_add(requested_ns.unwrap_or(self.longest_ns));
+        let end_ns = start_ns.saturating_add(duration_ns.unwrap_or(self.longest_ns));
         let has_jump = self.jumps.iter().any(|it| it.start < end_ns && start_ns < it.end);
         let drifted_ns = self
             .offsets
@@ -127,11 +126,19 @@ impl Tolerance {
         match &*call.f {
             "acquire" | "grant" => {
                 let rate = if self.has_drift { 1.0 + DRIFT } else { 1.0 };
-                let least = call
-                    .argument
-                    .as_int()
-                    .map(|ms| (ms as f64 / rate - offset_ms) as i64);
-                call.argument = least
+                let least = |ms: i64| (ms as f64 / rate - offset_ms).max(0.0) as i64;
+                if let Some(ms) = granted_ms {
+                    let term = answer.and_then(|answer| answer.get("term")).cloned();
+                    let fields = [
+                        ("ttl", ms.into()),
+                        ("least-ttl", least(ms).into()),
+                        ("term", term.unwrap_or(Datum::Nil)),
+                    ];
+                    call.answer = Some(Datum::map(Vec::from(
+                        fields.map(|(name, value)| (Datum::Keyword(name.into()), value)),
+                    )));
+                }
+                call.argument = (call.argument.as_int().map(least))
                     .filter(|ms| *ms > 0 && !has_jump)
                     .map_or(Datum::Nil, Datum::Int);
             }
@@ -211,6 +218,36 @@ mod tests {
         assert_eq!(remaining(&tolerance, 1), (Some(1851), true));
         assert_eq!(remaining(&tolerance, 20), (Some(1451), false));
         assert_eq!(remaining(&tolerance, 60), (None, false));
+    }
+
+    #[test]
+    fn drift_excuses_an_early_expiry_only_by_its_share_of_the_granted_ttl() {
+        use splitbrain_checker::model::{RuleVerdict, check_rule};
+        let is_violated = |has_drift, expired_ms: u64| {
+            let event = |kind, f, value, ms: u64| {
+                format!(
+                    r#"{{"type":"{kind}","f":"{f}","value":{value},"key":1,"process":0,"time":{ms}000000}}"#
+                )
+            };
+            let lines = [
+                event("invoke", "grant", "2000", 1),
+                event("ok", "grant", r#"{"ttl":10000,"term":1}"#, 2),
+                event("invoke", "read", "null", expired_ms),
+                event("ok", "read", "false", expired_ms + 1),
+            ];
+            let model = Model::from(BuiltIn::LeaseExpiry);
+            let read = (model.read(&mut lines.join("\n").as_bytes(), Some(Format::ElleJson), "a")).unwrap();
+            let mut calls = content(&read).unwrap().clone();
+            let mut tolerance = Tolerance {
+                has_drift,
+                ..Tolerance::default()
+            };
+            calls.calls.iter_mut().for_each(|call| tolerance.apply(call));
+            let options = splitbrain_checker::linearizable::Options::default();
+            let report = check_rule(&calls, read.marks(), BuiltIn::LeaseExpiry, &options).unwrap();
+            matches!(report.verdict, RuleVerdict::Invalid(_))
+        };
+        assert!(is_violated(false, 9_500) && !is_violated(true, 9_500) && is_violated(true, 9_000));
     }
 
     #[test]
