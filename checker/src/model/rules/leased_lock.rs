@@ -15,7 +15,7 @@ use super::growing::{Given, Growing};
 use super::table::Objects;
 use super::{Example, Findings, RuleReport, Source, Stop, Whole};
 use crate::call::{Call, Datum, Process};
-use crate::model::lower::{BadCall, answer, int, no_such};
+use crate::model::lower::{BadCall, answer, int, may_have_happened, no_such};
 
 /// The number of operations on one lock in a part.
 const PART_OPS: usize = if cfg!(test) { 2 } else { 1024 };
@@ -35,8 +35,8 @@ fn op(at: u32, call: &Call) -> Result<Option<Op>, BadCall> {
     let op = match (&*call.f, answer(call)) {
         ("acquire", Some(token)) => int(call, token).map(|token| Some(Op::Acquire(token))),
         ("write", Some(_)) => int(call, &call.argument).map(|value| Some(Op::Write(value))),
-        ("release", _) => Ok(call.argument.as_int().map(Op::Release)),
-        ("acquire" | "write" | "read", _) => Ok(None),
+        ("release", _) if may_have_happened(call) => Ok(call.argument.as_int().map(Op::Release)),
+        ("acquire" | "write" | "read" | "release", _) => Ok(None),
         _ => Err(no_such("leased-lock", call, "acquire, read, write and release")),
     };
     op.map_err(|why| BadCall::of(at, call, why))
@@ -104,10 +104,10 @@ struct Lock {
     /// The number of operations so far.
     ops: usize,
     tokens: Growing,
-    /// By token and position, the end of each acquisition and the earliest time at which its lease can expire.
-    grants: BTreeMap<(i64, u32), (u64, u64)>,
-    /// When each token was first released.
-    released_ns: BTreeMap<i64, u64>,
+    /// By token and position, the start and the end of each acquisition, and the earliest time at which its lease can expire.
+    grants: BTreeMap<(i64, u32), (u64, u64, u64)>,
+    /// By token and position, the start and the end of each release.
+    releases: BTreeMap<(i64, u32), (u64, u64)>,
     /// Until when the acquisitions that have left `grants` certainly hold the lock, and which of them does.
     held: Option<(u64, u32)>,
     /// The position and the token of the last acquisition of each process.
@@ -118,7 +118,7 @@ struct Lock {
 
 impl Lock {
     fn entries(&self) -> usize {
-        self.grants.len() + self.released_ns.len() + self.written.len()
+        self.grants.len() + self.releases.len() + self.written.len()
     }
 
     fn note(&mut self, calls: &impl Source, (at, call): (u32, &Call), op: &Op, findings: &mut Findings) {
@@ -126,13 +126,16 @@ impl Lock {
             && let Some(&(token, value)) = self.floors.parts.get(self.ops / PART_OPS)
         {
             self.check_holders(calls, call.key.as_ref(), Some(token), findings);
-            self.released_ns = self.released_ns.split_off(&token);
+            self.releases = self.releases.split_off(&(token, 0));
             self.written = self.written.split_off(&value);
         }
         self.ops += 1;
         match *op {
             Op::Acquire(token) => self.acquire(calls, at, call, token, findings),
-            Op::Release(token) => _ = self.released_ns.entry(token).or_insert(call.invoked_ns),
+            Op::Release(token) => {
+                let end_ns = call.end_ns().unwrap_or(u64::MAX);
+                self.releases.insert((token, at), (call.invoked_ns, end_ns));
+            }
             Op::Write(value) => self.write(calls, at, call, value, findings),
         }
     }
@@ -150,7 +153,8 @@ impl Lock {
             lease_ms => call.invoked_ns.saturating_add(lease_ms.saturating_mul(1_000_000)),
         };
         let grant = Given::to(at, call, token);
-        self.grants.insert((token, at), (grant.end_ns, expiry_ns));
+        self.grants
+            .insert((token, at), (call.invoked_ns, grant.end_ns, expiry_ns));
         self.last.insert(call.process.clone(), (at, token));
         // `check_holders` reports equal tokens.
         if let Some((before, old)) = self.tokens.note(&grant).filter(|(_, old)| *old != token) {
@@ -199,7 +203,7 @@ impl Lock {
     ) {
         let later = floor.map_or_else(BTreeMap::new, |floor| self.grants.split_off(&(floor, 0)));
         let mut grants = std::mem::replace(&mut self.grants, later).into_iter().peekable();
-        while let Some(((token, at), (end_ns, expiry_ns))) = grants.next() {
+        while let Some(((token, at), (start_ns, end_ns, expiry_ns))) = grants.next() {
             if let Some(&((_, next), _)) = grants.peek().filter(|((next, _), _)| *next == token) {
                 findings.found("repeated-token", || {
                     let (one, other) = (calls.who(at), calls.who(next));
@@ -225,7 +229,16 @@ impl Lock {
                     }),
                 }
             }
-            let released_ns = self.released_ns.get(&token).copied().unwrap_or(u64::MAX);
+            // A release that ended before the grant released nothing.
+            let granted_ns = self.held.map_or(start_ns, |(until_ns, _)| {
+                until_ns.clamp(start_ns, end_ns.max(start_ns))
+            });
+            let mut releases = self
+                .releases
+                .range((token, 0)..=(token, u32::MAX))
+                .map(|(_, times)| *times);
+            let release = releases.find(|(_, end_ns)| *end_ns >= granted_ns);
+            let released_ns = release.map_or(u64::MAX, |(start_ns, _)| start_ns);
             self.held = self.held.max(Some((released_ns.min(expiry_ns), at)));
         }
     }
