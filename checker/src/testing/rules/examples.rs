@@ -217,6 +217,31 @@ fn a_final_watch_must_reach_the_last_acknowledged_change() {
 }
 
 #[test]
+fn a_pass_needs_every_final_watcher_and_no_unexplained_cancellation() {
+    let puts = op(0, "put", "[nil 1 7]", "ok", "[1 1 7]") + &op(0, "put", "[nil 1 8]", "ok", "[2 1 8]");
+    let last = |process, outcome, changes| op(process, "watch", "2 :final? true", outcome, changes);
+    let watch = |more: &[&str]| {
+        verdict(
+            BuiltIn::Watch,
+            &[&puts, &more.concat(), &last(1, "ok", "[[2 1 8]]")],
+        )
+    };
+    assert_eq!(watch(&[&last(2, "ok", "[]")]), "unknown");
+    assert_eq!(watch(&[&last(2, "ok", "[]"), &last(2, "info", "nil")]), "valid");
+    assert_eq!(
+        watch(&[&op(2, "watch", "1 :final? true", "ok", "[[1 1 7]]")]),
+        "valid"
+    );
+    let cancelled = op(2, "watch", "1", "ok", "[[:compacted 2]]");
+    assert_eq!(watch(&[&cancelled]), "unknown");
+    assert_eq!(watch(&[&ok(0, "compact", "2"), &cancelled]), "valid");
+    assert_eq!(
+        watch(&[&op(3, "watch", "1", "ok", "[[1 1 7]]"), &cancelled]),
+        "valid"
+    );
+}
+
+#[test]
 fn watches_have_deletes_notifications_and_keys_of_any_type() {
     let put = op(0, "put", r#"[nil "a" 7]"#, "ok", r#"[1 "a" 7]"#);
     let delete = |outcome, result| op(1, "delete", r#"[nil "a" nil]"#, outcome, result);

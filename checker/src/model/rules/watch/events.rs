@@ -22,8 +22,17 @@ pub(super) struct Received {
     pub(super) changes: Vec<Change>,
     /// The revision of each progress notification, and the number of changes before it.
     pub(super) progress: Vec<(i64, usize)>,
-    /// Whether a compaction cancelled the watch.
-    pub(super) is_cancelled: bool,
+    /// The oldest remaining revision, if a compaction cancelled the watch.
+    pub(super) compacted: Option<i64>,
+}
+
+impl Received {
+    /// The revision up to which the watcher must have received all changes.
+    pub(super) fn last_revision(&self) -> Option<i64> {
+        let changes = self.changes.iter().map(|change| change.revision);
+        let revisions = changes.chain(self.progress.iter().map(|(revision, _)| *revision));
+        revisions.max().filter(|last| *last >= self.from)
+    }
 }
 
 /// Numbers the keys, which may be of any type.
@@ -90,7 +99,7 @@ impl Keys {
             from,
             changes: Vec::with_capacity(events.len()),
             progress: Vec::new(),
-            is_cancelled: false,
+            compacted: None,
         };
         for event in events {
             match event.as_sequence() {
@@ -98,7 +107,9 @@ impl Keys {
                     let notification = (int(call, revision)?, received.changes.len());
                     received.progress.push(notification);
                 }
-                Some([kind, _]) if kind.as_name() == Some("compacted") => received.is_cancelled = true,
+                Some([kind, oldest]) if kind.as_name() == Some("compacted") => {
+                    received.compacted = Some(oldest.as_int().unwrap_or(i64::MAX));
+                }
                 _ => received.changes.push(self.change(call, event)?),
             }
         }

@@ -4,19 +4,23 @@
 //! and a cancellation `[:compacted revision]`.
 //!
 //! The rule checks etcd's watch guarantees: ordered, unique, atomic, reliable, resumable and bookmarkable. Timely
-//! delivery is not guaranteed and is not checked. A cancellation is always allowed, because a server may compact its
+//! delivery is not guaranteed and is not checked. A cancellation is never a violation, because a server may compact its
 //! history without a `compact` operation.
 
-mod deletes;
+mod delivery;
 mod events;
+mod timeline;
 
-use super::growing::{Given, Growing};
+use rustc_hash::FxHashSet;
+
 use super::table::{OptionalCall, Table};
 use super::{Example, Findings, RuleReport, Source, Stop, Whole};
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use crate::model::lower::{BadCall, no_such};
+use delivery::Delivery;
 use events::{Change, Key, Keys, Received};
+use timeline::{Entry, Timeline};
 
 pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(
@@ -37,6 +41,8 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
             "shared-revision",
             "revision-went-back",
             "missing-key",
+            "absent-key-deleted",
+            "progress-went-back",
         ],
     );
     let (calls, mut watched) = (whole.calls, Watched::default());
@@ -46,52 +52,15 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
         Ok(whole.budget.spend(watched.bytes())?)
     })?;
     watched.order_changes(calls, &mut findings);
-    findings.count("changes", watched.order.len() as u64);
+    findings.count("changes", watched.timeline.entries.len() as u64);
     calls.each(|at, call| {
-        if &*call.f == "watch"
-            && let Ok(Some(received)) = watched.keys.received(call)
-        {
-            let steps = (1 + received.changes.len()) * (1 + received.progress.len());
-            whole.budget.spend_steps(steps, 0)?;
-            watched.check_watch(at, call, &received, &mut findings);
-        }
-        Ok(())
+        let steps = watched.check_call(calls, at, call, &mut findings);
+        let steps = steps.map_err(|why| BadCall::of(at, call, why))?;
+        Ok(whole.budget.spend_steps(steps, watched.bytes())?)
     })?;
-    if watched.has_missed_delete {
-        deletes::check(whole, &mut watched.keys, &mut findings)?;
-    }
-    if let Some(revision) = watched.undelivered().filter(|_| whole.marks.has_finals()) {
-        findings.doubt(|| {
-            format!("no final watch returned the acknowledged revision {revision}, so the last changes may be lost")
-        });
-    }
-    check_revisions(calls, watched.into_revisions(), &mut findings);
+    (watched.delivery).check(&watched.timeline, whole.marks.has_finals(), &mut findings);
+    watched.timeline.check(calls, &watched.keys, &mut findings);
     Ok(findings.report(1))
-}
-
-/// Checks that the revisions of the updates are unique, and increase in real time.
-fn check_revisions(calls: &impl Source, mut given: Vec<Given>, findings: &mut Findings) {
-    given.sort_unstable_by_key(|update| update.at);
-    let mut revisions = Growing::default();
-    for (before, at) in given
-        .iter()
-        .filter_map(|update| Some((revisions.note(update)?.0, update.at)))
-    {
-        findings.found("revision-went-back", || {
-            let [earlier, later] = [before, at].map(|at| calls.call(at));
-            let reason =
-                format!("`{later}` got no greater revision than `{earlier}`, which had returned before");
-            Example::new([before, at], reason)
-        });
-    }
-    given.sort_unstable_by_key(|update| (update.number, update.at));
-    for pair in given.windows(2).filter(|pair| pair[0].number == pair[1].number) {
-        findings.found("shared-revision", || {
-            let both = [pair[0].at, pair[1].at];
-            let [one, other] = both.map(|at| calls.call(at));
-            Example::new(both, format!("`{one}` and `{other}` got the same revision"))
-        });
-    }
 }
 
 /// The puts of one value under one key, or the deletes of one key.
@@ -130,23 +99,15 @@ struct Watched {
     keys: Keys,
     /// By key and value.
     updates: Table<Key, Updates>,
-    /// The keys and values of the indeterminate updates.
-    indeterminate: Vec<(Key, Option<i64>, Given)>,
-    /// By key and revision.
+    /// By key and revision, until the changes are moved to the timeline.
     known: Table<Key, Reported>,
-    /// Their revisions and keys, in order.
-    order: Vec<(i64, Key)>,
-    /// The revisions that updates returned.
-    given: Vec<Given>,
-    /// The greatest revision that a final watch returned.
-    delivered: Option<i64>,
-    /// Whether a delete found no key.
-    has_missed_delete: bool,
+    timeline: Timeline,
+    delivery: Delivery,
 }
 
 impl Watched {
     fn bytes(&self) -> usize {
-        self.keys.bytes() + self.updates.bytes() + 2 * self.known.bytes() + size_of_val(&self.given[..])
+        self.keys.bytes() + self.updates.bytes() + 2 * self.known.bytes() + self.timeline.bytes()
     }
 
     fn record(
@@ -160,15 +121,11 @@ impl Watched {
             "put" | "delete" => {
                 let (key, value) = self.keys.requested(call)?;
                 match (call.outcome, self.keys.acknowledged(call)?) {
-                    (Outcome::Fail, _) => return Ok(()),
-                    (Outcome::Info, _) => self.indeterminate.push((key, value, Given::to(at, call, 0))),
+                    (Outcome::Fail, _) | (Outcome::Ok, None) => return Ok(()),
+                    (Outcome::Info, _) => {}
                     (Outcome::Ok, Some(change)) => {
-                        self.given.push(Given::to(at, call, change.revision));
+                        self.delivery.acknowledged = self.delivery.acknowledged.max(Some(change.revision));
                         self.note(whole.calls, change, at, findings);
-                    }
-                    (Outcome::Ok, None) => {
-                        self.has_missed_delete = true;
-                        return Ok(());
                     }
                 }
                 let updates = self.updates.entry(key, &datum(value));
@@ -178,21 +135,23 @@ impl Watched {
                 updates.requested += 1;
             }
             "watch" => {
-                let Some(received) = self.keys.received(call)? else {
+                let received = self.keys.received(call)?;
+                (self.delivery).note_watch(call, whole.marks.is_final(call), received.as_ref());
+                let Some(received) = received else {
                     return Ok(());
                 };
                 findings.count("watches", 1);
                 findings.count("progress-notifications", received.progress.len() as u64);
-                findings.count("cancellations", received.is_cancelled.into());
-                if whole.marks.is_final(call) {
-                    let last = received.changes.iter().map(|change| change.revision).max();
-                    self.delivered = self.delivered.max(last);
-                }
+                findings.count("cancellations", received.compacted.is_some().into());
                 for change in received.changes {
                     self.note(whole.calls, change, at, findings);
                 }
             }
-            "compact" => {}
+            "compact" if call.outcome == Outcome::Fail => {}
+            "compact" => {
+                let revision = call.argument.as_int().unwrap_or(i64::MAX);
+                self.delivery.compacted = self.delivery.compacted.max(Some(revision));
+            }
             _ => return Err(no_such("watch", call, "put, delete, compact and watch")),
         }
         Ok(())
@@ -225,61 +184,62 @@ impl Watched {
         }
     }
 
-    /// The value of a known change, and the first call that reported it.
-    fn change_at(&self, (revision, key): (i64, Key)) -> (Option<i64>, u32) {
-        let known = self.known.get(key, &revision.into());
-        (known.value(), known.by.get().expect("the change is known"))
-    }
-
     /// Sorts the changes, and checks that no update took effect more often than it was requested.
     fn order_changes(&mut self, calls: &impl Source, findings: &mut Findings) {
-        let changes = self.known.iter();
-        self.order = changes
-            .filter_map(|(key, revision, _)| Some((revision.as_int()?, key)))
-            .collect();
-        self.order.sort_unstable();
-        for &(revision, key) in &self.order {
-            let (value, at) = self.change_at((revision, key));
+        let known = std::mem::take(&mut self.known);
+        let entries = known.iter().filter_map(|(key, revision, reported)| {
+            let (revision, value) = (revision.as_int()?, reported.value());
+            Some(Entry::new(Change { revision, key, value }, reported.by.get()?))
+        });
+        self.timeline = Timeline::new(entries.collect());
+        for entry in &self.timeline.entries {
+            let Change { revision, key, value } = entry.change;
             let updates = self.updates.entry(key, &datum(value));
             let before = *updates;
             (updates.changes, updates.revision) = (before.changes + 1, revision);
             // A change that was never requested is detected when its watch is checked.
             if before.changes >= before.requested.max(1) {
                 findings.found("repeated-change", || {
-                    let (who, last) = (calls.who(at), before.revision);
+                    let (who, last) = (calls.who(entry.reporter), before.revision);
                     let reason = format!(
                         "{who} was notified that revision {revision} {}, as revision {last} had done, but that \
                          was not requested so many times",
                         self.keys.describe(key, value)
                     );
-                    Example::new([self.change_at((last, key)).1, at], reason)
+                    let first = known.get(key, &last.into()).by.get();
+                    Example::new(Vec::from_iter(first.into_iter().chain([entry.reporter])), reason)
                 });
             }
         }
     }
 
-    /// The greatest acknowledged revision, if no final watch reached it.
-    fn undelivered(&self) -> Option<i64> {
-        let greatest = self.given.iter().map(|update| update.number).max();
-        greatest.filter(|_| self.delivered < greatest)
-    }
-
-    /// The revisions of the updates. Those of indeterminate ones are inferred from the changes that watchers received.
-    fn into_revisions(mut self) -> Vec<Given> {
-        for (key, value, mut update) in self.indeterminate {
-            let updates = self.updates.get(key, &datum(value));
-            update.number = updates.revision;
-            self.given
-                .extend((updates.requested == 1 && updates.changes > 0).then_some(update));
+    /// Adds a call to the timeline, and checks it if it is a watch. Returns the number of its events.
+    fn check_call(
+        &mut self,
+        calls: &impl Source,
+        at: u32,
+        call: &Call,
+        findings: &mut Findings,
+    ) -> Result<usize, String> {
+        if matches!(&*call.f, "put" | "delete") {
+            let update = (self.keys.requested(call)?, self.keys.acknowledged(call)?);
+            self.timeline.note_update(calls, (at, call), update, findings);
+        } else if &*call.f == "watch"
+            && let Some(received) = self.keys.received(call)?
+        {
+            self.check_watch(at, call, &received, findings);
+            self.check_progress(at, call, &received, findings);
+            (self.timeline).note_watch((call.end_ns().unwrap_or(u64::MAX), at), &received);
+            return Ok(1 + received.changes.len() + received.progress.len());
         }
-        self.given
+        Ok(1)
     }
 
     /// Checks that a watcher received all changes in order, from its start revision to the last revision that it
-    /// received, and each before the progress notifications that cover it.
+    /// received.
     fn check_watch(&self, at: u32, call: &Call, received: &Received, findings: &mut Findings) {
         let (from, changes) = (received.from, &received.changes[..]);
-        let who = || format!("process {}, which watched from revision {from},", call.process);
+        let who = || watcher(call, from);
         let end = call.end_ns().unwrap_or(u64::MAX);
         let is_requested = |change: &Change| {
             let updates = self.updates.get(change.key, &datum(change.value));
@@ -295,21 +255,6 @@ impl Watched {
                 );
                 Example::new([at], reason)
             });
-        }
-        for &(progress, before) in &received.progress {
-            if let Some(missed) = self.first_missing(from, progress, &sorted(&changes[..before])) {
-                findings.found("premature-progress", || {
-                    let (value, first) = self.change_at(missed);
-                    let reason = format!(
-                        "{} received a progress notification for revision {progress} without having received \
-                         revision {}, which {}",
-                        who(),
-                        missed.0,
-                        self.keys.describe(missed.1, value)
-                    );
-                    Example::new([first, at], reason)
-                });
-            }
         }
         let is_ordered = changes.is_sorted_by_key(|change| change.revision);
         if !is_ordered || changes.iter().any(|change| change.revision < from) {
@@ -328,11 +273,13 @@ impl Watched {
                 Example::new([at], reason)
             });
         }
+        let mut due = self.timeline.entries[self.timeline.position(from)..].iter();
         if let Some(&(last, _)) = sorted.last()
-            && let Some(missed @ (revision, key)) = self.first_missing(from, last, &sorted)
+            && let Some(missed) = due.find(|entry| sorted.binary_search(&entry.id()).is_err())
+            && missed.change.revision <= last
         {
             findings.found("missed-change", || {
-                let (value, first) = self.change_at(missed);
+                let Change { revision, key, value } = missed.change;
                 let (who, change) = (who(), self.keys.describe(key, value));
                 let reason = match sorted.iter().any(|(received, _)| *received == revision) {
                     true => format!("{who} received revision {revision} without its change that {change}"),
@@ -340,19 +287,50 @@ impl Watched {
                         "{who} received revision {last} but never revision {revision}, which {change}"
                     ),
                 };
-                Example::new([first, at], reason)
+                Example::new([missed.reporter, at], reason)
             });
         }
     }
 
-    /// The first known change from revision `from` through `last` that is not among the `sorted` ones.
-    fn first_missing(&self, from: i64, last: i64, sorted: &[(i64, Key)]) -> Option<(i64, Key)> {
-        let start = self.order.partition_point(|(revision, _)| *revision < from);
-        let mut due = self.order[start..]
+    /// Checks that each progress notification follows the changes that it covers, and no later revision.
+    fn check_progress(&self, at: u32, call: &Call, received: &Received, findings: &mut Findings) {
+        let mut due = self.timeline.entries[self.timeline.position(received.from)..]
             .iter()
-            .take_while(|(revision, _)| *revision <= last);
-        due.find(|change| sorted.binary_search(change).is_err()).copied()
+            .peekable();
+        let (mut arrived, mut greatest, mut count) = (FxHashSet::default(), i64::MIN, 0);
+        for &(progress, before) in &received.progress {
+            for change in &received.changes[std::mem::replace(&mut count, before)..before] {
+                arrived.insert((change.revision, change.key));
+                greatest = greatest.max(change.revision);
+            }
+            while due.next_if(|entry| arrived.remove(&entry.id())).is_some() {}
+            let fact = || {
+                let who = watcher(call, received.from);
+                format!("{who} received a progress notification for revision {progress}")
+            };
+            if let Some(missed) = due.peek().filter(|entry| entry.change.revision <= progress) {
+                findings.found("premature-progress", || {
+                    let Change { revision, key, value } = missed.change;
+                    let change = self.keys.describe(key, value);
+                    let reason = format!(
+                        "{} without having received revision {revision}, which {change}",
+                        fact()
+                    );
+                    Example::new([missed.reporter, at], reason)
+                });
+            }
+            if progress < greatest {
+                findings.found("progress-went-back", || {
+                    Example::new([at], format!("{} after revision {greatest}", fact()))
+                });
+            }
+            greatest = greatest.max(progress);
+        }
     }
+}
+
+fn watcher(call: &Call, from: i64) -> String {
+    format!("process {}, which watched from revision {from},", call.process)
 }
 
 fn sorted(changes: &[Change]) -> Vec<(i64, Key)> {
