@@ -290,6 +290,18 @@ fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
         let of_send = polls.iter().filter(|poll| is_same(poll, send));
         of_send.filter_map(|poll| poll.offset).min()
     };
+    for send in sends.iter().filter(|send| send.call.outcome != Outcome::Fail) {
+        let offset = send.offset.or_else(|| polled_at(send));
+        let is_before =
+            |place: &&Told<'_>| place.log == send.log && place.call.completed_ns < Some(send.call.invoked_ns);
+        if offset.is_some()
+            && places
+                .iter()
+                .any(|place| is_before(place) && place.offset > offset)
+        {
+            kinds.insert("reordered");
+        }
+    }
     for pair in sends.windows(2) {
         let (a, b) = (&pair[0], &pair[1]);
         if (a.at, a.log, a.call.outcome) == (b.at, b.log, Outcome::Info)

@@ -133,8 +133,8 @@ impl Logs {
                 Example::new([at], reason)
             });
         }
-        // Each message is one finding, however many polled it.
-        if is_known {
+        // A message that was never sent is one finding, however many polled it.
+        if is_known && (message.sends == 0 || poll.end_ns() >= Some(message.sent_ns)) {
             return;
         }
         match message.sender.get() {

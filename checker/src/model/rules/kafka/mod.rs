@@ -13,6 +13,7 @@ mod consumers;
 mod final_polls;
 mod log;
 mod missing;
+mod real_time;
 mod sends;
 mod steps;
 mod transactions;
@@ -25,6 +26,7 @@ use consumers::Consumers;
 use final_polls::FinalPolls;
 use log::Logs;
 use missing::Missing;
+use real_time::RealTime;
 use sends::Sends;
 use steps::{Step, steps};
 use transactions::Dependencies;
@@ -89,7 +91,16 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     logs.sort(calls, &mut findings);
     let mut consumers = Consumers::new(&logs, summary.has_subscriptions);
     let (mut missing, mut final_polls) = (Missing::default(), FinalPolls::default());
+    let mut real_time = RealTime::default();
     pass(whole, |at, call, steps| {
+        let has_committed = dependencies.proof_of_commit(at).is_some();
+        real_time.check(
+            calls,
+            (at, call),
+            (steps, has_committed),
+            &mut logs,
+            &mut findings,
+        );
         transactions::find_reordered_sends((at, call), steps, &logs, &mut findings);
         consumers.follow(whole.marks, (at, call), steps, &mut logs, &mut findings);
         missing.note((at, call), steps, &logs, &dependencies);

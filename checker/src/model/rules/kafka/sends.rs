@@ -1,9 +1,5 @@
-//! The sends: who sent each message, and whether their offsets respect program order and real time.
+//! The sends: who sent each message, and whether their offsets respect program order.
 
-use std::cmp::Reverse;
-use std::collections::BinaryHeap;
-
-use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
 use super::log::Logs;
@@ -14,32 +10,21 @@ use crate::history::Outcome;
 use crate::model::rules::table::OptionalCall;
 use crate::model::rules::{Example, Findings, Source};
 
-/// An offset, and the call that received it.
-type Received = (i64, u32);
-
 /// A send that reported its offset.
 struct Reported {
     log: u32,
     message: u32,
     offset: i64,
-    /// The greatest offset in the log that had been acknowledged when its call began.
-    floor: Option<Received>,
 }
 
 /// What one call sent to one log.
 struct Span {
     log: u32,
-    least: i64,
     last: i64,
-    floor: Option<Received>,
 }
 
 #[derive(Default)]
 pub(super) struct Sends {
-    /// The end, the call, the log and the offset of the acknowledged sends that may overlap the next call.
-    open: BinaryHeap<Reverse<(u64, u32, u32, i64)>>,
-    /// By log, the greatest offset of the earlier ones.
-    floors: FxHashMap<u32, Received>,
     /// Indeterminate calls that reported offsets. These count only if a poll proves the commit.
     indeterminate: Vec<(u32, SmallVec<[Reported; 1]>)>,
 }
@@ -53,15 +38,6 @@ impl Sends {
         logs: &mut Logs,
         findings: &mut Findings,
     ) {
-        while let Some(&Reverse((end_ns, by, log, offset))) = self.open.peek()
-            && end_ns < call.invoked_ns
-        {
-            self.open.pop();
-            let floor = self.floors.entry(log).or_insert((offset, by));
-            if floor.0 < offset {
-                *floor = (offset, by);
-            }
-        }
         let mut reported = SmallVec::new();
         for step in steps {
             let Step::Send { log, message, offset } = step else {
@@ -85,16 +61,10 @@ impl Sends {
                 log,
                 message: number,
                 offset,
-                floor: self.floors.get(&log).copied(),
             }));
         }
         if call.outcome == Outcome::Ok {
-            for span in commit(calls, at, &reported, logs, findings) {
-                (self.open).extend(
-                    call.end_ns()
-                        .map(|end_ns| Reverse((end_ns, at, span.log, span.last))),
-                );
-            }
+            commit(calls, at, &reported, logs, findings);
         } else if !reported.is_empty() {
             self.indeterminate.push((at, reported));
         }
@@ -117,21 +87,9 @@ impl Sends {
 }
 
 /// Places the messages of a committed call, and checks their order.
-fn commit(
-    calls: &impl Source,
-    at: u32,
-    sends: &[Reported],
-    logs: &mut Logs,
-    findings: &mut Findings,
-) -> SmallVec<[Span; 1]> {
+fn commit(calls: &impl Source, at: u32, sends: &[Reported], logs: &mut Logs, findings: &mut Findings) {
     let mut spans: SmallVec<[Span; 1]> = SmallVec::new();
-    for &Reported {
-        log,
-        message,
-        offset,
-        floor,
-    } in sends
-    {
+    for &Reported { log, message, offset } in sends {
         logs.place(message, offset, at);
         match spans.iter_mut().find(|span| span.log == log) {
             Some(span) if offset <= span.last => {
@@ -144,31 +102,9 @@ fn commit(
                     );
                     Example::new([at], reason)
                 });
-                span.least = span.least.min(offset);
             }
             Some(span) => span.last = offset,
-            None => spans.push(Span {
-                log,
-                least: offset,
-                last: offset,
-                floor,
-            }),
+            None => spans.push(Span { log, last: offset }),
         }
     }
-    for span in &spans {
-        if let Some((offset, before)) = span.floor.filter(|(offset, _)| *offset > span.least) {
-            findings.found("reordered", || {
-                let reason = format!(
-                    "log {} is out of order: the message that {} sent is at offset {}, though {} had received \
-                     offset {offset} before that send began",
-                    logs.name(span.log),
-                    who(&calls.call(at)),
-                    span.least,
-                    who(&calls.call(before)),
-                );
-                Example::new([before, at], reason)
-            });
-        }
-    }
-    spans
 }
