@@ -1,7 +1,8 @@
 //! A queue that delivers every element at least once, in any order: the rule of Jepsen's `total-queue`. A loss is
 //! certain only if an operation found the queue empty after the last enqueue, as a `drain` does.
 
-use rustc_hash::FxHashMap;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
@@ -39,13 +40,17 @@ struct Element {
     inserted: u32,
     acknowledged: u32,
     removed: u32,
+    /// How many acknowledged enqueues have a dequeue that ended after they began.
+    delivered: u32,
 }
 
 #[derive(Default)]
 struct Queue {
     elements: Table<(), Element>,
-    /// By element, the dequeues that no enqueue explains so far, each with its end.
-    unexplained: FxHashMap<Datum, Vec<(u32, Option<u64>)>>,
+    /// The end, the position and the element of each dequeue that may overlap the next call.
+    open: BinaryHeap<Reverse<(u64, u32, Datum)>>,
+    /// The dequeues that no enqueue explains, each with its element.
+    unexplained: Vec<(u32, Datum)>,
     /// The end of the last insertion, or its start if it has none.
     last_insertion_ns: Option<u64>,
     /// The last call that found it empty, and its start.
@@ -73,6 +78,7 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
         Ok(whole.budget.spend(bytes)?)
     })?;
     for (_, queue) in &mut queues.list {
+        queue.settle(None);
         queue.count(&mut findings);
         queue.report_unexpected(whole.calls, &mut findings);
     }
@@ -89,6 +95,7 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
 
 impl Queue {
     fn note(&mut self, at: u32, call: &Call, op: &Op<'_>) {
+        self.settle(Some(call.invoked_ns));
         match op {
             Op::Insert(name) => {
                 let element = self.elements.entry((), name);
@@ -97,24 +104,26 @@ impl Queue {
                 self.last_insertion_ns = self
                     .last_insertion_ns
                     .max(call.end_ns().or(Some(call.invoked_ns)));
-                if element.inserted == 1
-                    && let Some((name, mut dequeues)) = self.unexplained.remove_entry(name)
-                {
-                    dequeues.retain(|(_, end_ns)| *end_ns < Some(call.invoked_ns));
-                    self.unexplained
-                        .extend((!dequeues.is_empty()).then_some((name, dequeues)));
-                }
             }
             Op::Remove(name) => {
-                let element = self.elements.entry((), name);
-                element.removed += 1;
-                if element.inserted == 0 {
-                    let dequeues = self.unexplained.entry((*name).clone()).or_default();
-                    dequeues.push((at, call.end_ns()));
-                }
+                (self.open).push(Reverse((call.end_ns().unwrap_or(u64::MAX), at, (*name).clone())));
             }
             Op::Empty => self.empty = Some((at, call.invoked_ns)),
             Op::RemoveUnknown => self.indeterminate.push(at),
+        }
+    }
+
+    /// Matches the dequeues that ended before a time, or all of them, with the enqueues so far.
+    fn settle(&mut self, now_ns: Option<u64>) {
+        while (self.open.peek())
+            .is_some_and(|Reverse((end_ns, ..))| now_ns.is_none_or(|now_ns| *end_ns < now_ns))
+            && let Some(Reverse((_, at, name))) = self.open.pop()
+        {
+            let element = self.elements.entry((), &name);
+            element.removed += 1;
+            element.delivered = element.acknowledged.min(element.delivered + 1);
+            self.unexplained
+                .extend((element.inserted == 0).then_some((at, name)));
         }
     }
 
@@ -125,7 +134,7 @@ impl Queue {
             removed += u64::from(it.removed);
             recovered += u64::from(it.removed.min(it.inserted).saturating_sub(it.acknowledged));
             duplicated += u64::from(it.removed.saturating_sub(it.inserted.max(1)));
-            self.missing += u64::from(it.acknowledged.saturating_sub(it.removed));
+            self.missing += u64::from(it.acknowledged - it.delivered);
         }
         findings.count("acknowledged", acknowledged);
         findings.count("removed", removed);
@@ -134,8 +143,7 @@ impl Queue {
     }
 
     fn report_unexpected(&self, calls: &impl Source, findings: &mut Findings) {
-        let dequeues = self.unexplained.iter();
-        let dequeues = dequeues.flat_map(|(name, dequeues)| dequeues.iter().map(move |(at, _)| (*at, name)));
+        let dequeues = self.unexplained.iter().map(|(at, name)| (*at, name));
         if let Some((at, name)) = dequeues.clone().min() {
             findings.found_many("unexpected", dequeues.count() as u64, || {
                 let (who, name) = (calls.who(at), value(name));
@@ -150,12 +158,12 @@ impl Queue {
     /// Reports the element of an acknowledged enqueue, if it is missing.
     fn report_missing(&mut self, calls: &impl Source, at: u32, enqueue: &Call, findings: &mut Findings) {
         let element = self.elements.entry((), &enqueue.argument);
-        let missing = element.acknowledged.saturating_sub(element.removed);
+        let missing = element.acknowledged - element.delivered;
         if missing == 0 {
             return;
         }
         // An element that was enqueued repeatedly is reported once.
-        element.removed = element.acknowledged;
+        element.delivered = element.acknowledged;
         self.reported += u64::from(missing);
         let hidden = self.indeterminate.len() as u64;
         let name = || value(&enqueue.argument);
