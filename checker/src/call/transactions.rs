@@ -34,6 +34,7 @@ fn transaction(call: &Call, is_total: bool) -> Call {
         ("cas", Some([from, to])) if from == to && is_total => vec![step("r", from)],
         ("cas", Some([from, to])) => vec![step("r", from), step("w", to)],
         ("read" | "r", _) => vec![step("r", call.answer.as_ref().unwrap_or(&Datum::Nil))],
+        ("delete", _) => vec![step("w", &Datum::Nil)],
         _ => vec![step("w", &call.argument)],
     });
     Call {

@@ -1,5 +1,5 @@
 //! A register with values of any type, and read, write and compare-and-set. Its initial value is nil, or
-//! [`Calls::initial`].
+//! [`Calls::initial`]. A delete is a write of nil.
 
 use super::initial::{Touch, unwritten};
 use super::lower::{BadCall, Named, Names, Part, Symbols, answer, may_have_happened, no_such, objects, pair};
@@ -199,6 +199,7 @@ fn op(call: &Call, is_failed_compare: bool, symbols: &mut Symbols) -> Result<Opt
     match &*call.f {
         "read" | "r" => Ok(answer(call).map(|value| Op::Read(symbols.number(value)))),
         "write" | "w" => Ok(may_have_happened(call).then(|| Op::Write(symbols.number(&call.argument)))),
+        "delete" => Ok(may_have_happened(call).then(|| Op::Write(symbols.number(&Datum::Nil)))),
         "cas" => {
             let (from, to) = pair(call, &call.argument, "a pair, [from to]")?;
             let (from, to) = (symbols.number(from), symbols.number(to));
@@ -208,6 +209,6 @@ fn op(call: &Call, is_failed_compare: bool, symbols: &mut Symbols) -> Result<Opt
                 Outcome::Ok | Outcome::Info => Some(Op::Cas { from, to }),
             })
         }
-        _ => Err(no_such("cas-register", call, "read, write and cas")),
+        _ => Err(no_such("cas-register", call, "read, write, delete and cas")),
     }
 }

@@ -181,6 +181,8 @@ fn op(call: &Call) -> Result<Option<Op>, String> {
     };
     Ok(match &*call.f {
         "read" => match answer(call) {
+            // A store has no value for a counter before its first update.
+            Some(Datum::Nil) => Some(Op::Read(0)),
             Some(value) => Some(Op::Read(int(call, value)?)),
             None => None,
         },

@@ -1,5 +1,5 @@
 //! A key-value store of strings, with get, put and append. Every key is initially the empty string, and a get of nil is
-//! equivalent to that.
+//! equivalent to that. A delete is a put of the empty string.
 
 mod epochs;
 mod pieces;
@@ -235,7 +235,7 @@ impl Named for KeyValue {
                 (Op::Is(_), ..) => continue,
                 (Op::Append(_), Datum::Str(held), Datum::Str(end)) => Datum::string(&format!("{held}{end}")),
                 (Op::Append(_), ..) => return self.show(state),
-                (Op::Put(_), _, Datum::Nil) => Datum::string(""),
+                (Op::Put(EMPTY), ..) | (Op::Put(_), _, Datum::Nil) => Datum::string(""),
                 (Op::Put(_), _, put) => put.clone(),
             };
         }
@@ -328,8 +328,9 @@ fn asked(call: &Call) -> Result<Option<(Option<Datum>, Asked)>, String> {
         },
         "put" | "write" if may_have_happened(call) => Some(Asked::Put(text(&call.argument)?)),
         "append" if may_have_happened(call) => Some(Asked::Append(text(&call.argument)?)),
-        "put" | "write" | "append" => None,
-        _ => return Err(no_such("kv", call, "get, put and append")),
+        "delete" if may_have_happened(call) => Some(Asked::Put(Vec::new())),
+        "put" | "write" | "append" | "delete" => None,
+        _ => return Err(no_such("kv", call, "get, put, append and delete")),
     };
     let key = call
         .key

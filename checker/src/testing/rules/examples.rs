@@ -242,6 +242,39 @@ fn a_pass_needs_every_final_watcher_and_no_unexplained_cancellation() {
 }
 
 #[test]
+fn a_delete_writes_nil_and_an_absent_counter_is_zero() {
+    let keyed = |process, f, asked: &str, result: &str| {
+        op(
+            process,
+            f,
+            &format!("{asked} :key 1"),
+            "ok",
+            &format!("{result} :key 1"),
+        )
+    };
+    let is_valid = |model, ops: &[&str]| {
+        let read = read_bytes(ops.concat().as_bytes(), Format::JepsenEdn, "h").unwrap();
+        let Content::Calls(calls) = read.content else {
+            panic!("it has no header")
+        };
+        matches!(
+            check_calls(&calls, model, &Options::default()).unwrap().verdict,
+            CallVerdict::Valid(_)
+        )
+    };
+    let (absent, present) = (keyed(1, "read", "nil", "nil"), keyed(1, "read", "nil", "5"));
+    for model in [BuiltIn::Register, BuiltIn::CasRegister, BuiltIn::Kv] {
+        let deleted = keyed(0, "write", "5", "5") + &keyed(0, "delete", "nil", "nil");
+        assert!(is_valid(model, &[&deleted, &absent]) && !is_valid(model, &[&deleted, &present]));
+    }
+    let add = keyed(0, "add", "5", "5");
+    assert!(
+        is_valid(BuiltIn::Counter, &[&absent, &add, &present])
+            && !is_valid(BuiltIn::Counter, &[&add, &absent])
+    );
+}
+
+#[test]
 fn watches_have_deletes_notifications_and_keys_of_any_type() {
     let put = op(0, "put", r#"[nil "a" 7]"#, "ok", r#"[1 "a" 7]"#);
     let delete = |outcome, result| op(1, "delete", r#"[nil "a" nil]"#, outcome, result);
