@@ -76,7 +76,7 @@ pub(super) fn check(known: &Known<'_>, model: Consistency) -> Option<Counterexam
             order.sessions(|op| !is_write(op));
             AnomalyClass::SessionOrderViolation
         }
-        Consistency::Session => {
+        Consistency::Session | Consistency::SessionPerKey => {
             order.sessions(is_write);
             order.writes_after_reads();
             AnomalyClass::SessionOrderViolation

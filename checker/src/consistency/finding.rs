@@ -175,6 +175,7 @@ pub(super) fn missing(known: &Known<'_>, model: Consistency) -> Option<UnknownRe
         | Consistency::OrderedSequential
         | Consistency::Sequential
         | Consistency::Session
+        | Consistency::SessionPerKey
         | Consistency::ReadYourWrites
         | Consistency::WritesFollowReads => version(),
         Consistency::Prefix | Consistency::MonotonicReads => version_if(&|op| written(op).is_none()),

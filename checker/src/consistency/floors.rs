@@ -3,7 +3,7 @@
 //! Other keys constrain an operation only through its *floors*: the greatest version that its session or node had shown
 //! when it was invoked, and for some models that of all writes. Floors are computed while the history is streamed, and
 //! later compared with the writes of the operation's own key. A model holds if it holds on each key and no operation is
-//! below its floors.
+//! below its floors. `session` has the floors of `sequential`, which can prove it but not refute it.
 
 use std::collections::VecDeque;
 
@@ -116,7 +116,7 @@ impl Floors {
             let (version, is_write) = (known.ledger.version(op)?, written(op).is_some());
             let (comes_after, sees_all) = match self.model {
                 C::Prefix => (false, !is_write),
-                C::Session | C::MonotonicWrites | C::WritesFollowReads => (is_write, false),
+                C::SessionPerKey | C::MonotonicWrites | C::WritesFollowReads => (is_write, false),
                 C::MonotonicPerNode | C::MonotonicPerLeader => (false, op.outcome != Outcome::Info),
                 _ => (is_write, true),
             };

@@ -5,9 +5,10 @@
 //! so a history that lacks something a model needs is [`Verdict::Unknown`], not valid, if no violation is found.
 //! Versions are only compared, so they need not be consecutive. None of these models is reported as violated if the
 //! history is linearizable, because that implies them all. Linearizability is checked without versions, unless they are
-//! part of the register values.
+//! part of the register values. `session` may take one further pass for each session.
 
 mod across;
+pub(crate) mod causality;
 mod finding;
 mod floors;
 mod legal;
@@ -145,6 +146,15 @@ impl<'a> Models<'a> {
     }
 
     fn beyond_legality(&self, model: Consistency) -> Option<Counterexample> {
+        self.by_write_order(model).or_else(|| {
+            // Sequential consistency implies it, and is faster to check.
+            let may_fail =
+                model == Consistency::Session && self.by_write_order(Consistency::Sequential).is_some();
+            may_fail.then(|| sessions::across_keys(self.known()))?
+        })
+    }
+
+    fn by_write_order(&self, model: Consistency) -> Option<Counterexample> {
         let known = self.known();
         let found = by_versions(known, model);
         match known.versions {
@@ -182,7 +192,7 @@ fn by_versions(known: &Known<'_>, model: Consistency) -> Option<Counterexample> 
         // Growing prefixes imply the session guarantees only if every observed write is known, so check both.
         Consistency::Sequential => prefix::sessions(known).or_else(|| sessions::all(known)),
         Consistency::Prefix => prefix::reads(known).or_else(|| sessions::monotonic_reads(known)),
-        Consistency::Session => sessions::all(known),
+        Consistency::Session | Consistency::SessionPerKey => sessions::all(known),
         Consistency::MonotonicPerNode => prefix::nodes(known),
         Consistency::MonotonicPerLeader => prefix::leaders(known),
         Consistency::MonotonicReads => sessions::monotonic_reads(known),

@@ -5,8 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A consistency model for registers. The models form a lattice (see [`Consistency::implies`]), and each is listed
-/// before those that it implies.
+/// A consistency model for registers. The models form a lattice; see [`Consistency::implies`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -33,7 +32,7 @@ pub enum Consistency {
     /// keys. They need not include its own writes.
     Prefix,
     /// The four session guarantees below (Terry et al., "Session guarantees for weakly consistent replicated data",
-    /// PDIS 1994).
+    /// PDIS 1994), across keys: a read sees every write that its session depends on, even through other sessions.
     Session,
     /// [`Consistency::Legal`], and each node only moves forward: if one operation completed before another was invoked,
     /// and the same node served both (`served_by`), the later one sees at least the prefix that the earlier one showed.
@@ -57,10 +56,13 @@ pub enum Consistency {
     /// value is consistent with its version, and a successful cas expected the value of the previous version. Without
     /// versions, only the first condition is checked.
     Legal,
+    /// The four session guarantees, each by itself. Unlike under [`Consistency::Session`], a read depends only on its
+    /// session's operations on the same key.
+    SessionPerKey,
 }
 
 impl Consistency {
-    /// All models. Each comes before those that it implies.
+    /// The models among which the strongest that holds is chosen. Each comes before those that it implies.
     pub const ALL: [Self; 13] = [
         Self::Linearizable,
         Self::Regular,
@@ -77,6 +79,17 @@ impl Consistency {
         Self::Legal,
     ];
 
+    /// Every model that has a name: [`Self::ALL`], and [`Self::SessionPerKey`] after [`Self::Session`].
+    pub fn all() -> impl Iterator<Item = Self> + Clone {
+        let with_variant = |model| {
+            [
+                Some(model),
+                (model == Self::Session).then_some(Self::SessionPerKey),
+            ]
+        };
+        Self::ALL.into_iter().flat_map(with_variant).flatten()
+    }
+
     /// Its name, as on the command line and in `results.json`.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -87,6 +100,7 @@ impl Consistency {
             Self::Sequential => "sequential",
             Self::Prefix => "prefix",
             Self::Session => "session",
+            Self::SessionPerKey => "session-per-key",
             Self::MonotonicPerNode => "monotonic-per-node",
             Self::MonotonicPerLeader => "monotonic-per-leader",
             Self::MonotonicReads => "monotonic-reads",
@@ -108,7 +122,8 @@ impl Consistency {
                 "each process sees growing prefixes of one order of writes, including its own"
             }
             Self::Prefix => "each process sees growing prefixes of one order of writes",
-            Self::Session => "the four session guarantees together",
+            Self::Session => "the four session guarantees together, across keys",
+            Self::SessionPerKey => "the four session guarantees, with reads compared only within each key",
             Self::MonotonicPerNode => "reads at each node are monotonic, even across restarts",
             Self::MonotonicPerLeader => "reads at each node are monotonic within one term or epoch",
             Self::MonotonicReads => "no process reads an older value of a key than it has read before",
@@ -136,7 +151,8 @@ impl Consistency {
             Self::OrderedSequential => &[Self::Sequential],
             Self::Sequential => &[Self::Prefix, Self::Session],
             Self::Prefix => &[Self::MonotonicReads],
-            Self::Session => &[
+            Self::Session => &[Self::SessionPerKey],
+            Self::SessionPerKey => &[
                 Self::MonotonicReads,
                 Self::ReadYourWrites,
                 Self::MonotonicWrites,
@@ -168,15 +184,14 @@ impl fmt::Display for Consistency {
 
 /// The error for a name that is not a [`Consistency`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown consistency model `{0}`; known: {known}", known = Consistency::ALL.map(Consistency::name).join(", "))]
+#[error("unknown consistency model `{0}`; known: {known}", known = Vec::from_iter(Consistency::all().map(Consistency::name)).join(", "))]
 pub struct UnknownConsistency(String);
 
 impl FromStr for Consistency {
     type Err = UnknownConsistency;
 
     fn from_str(name: &str) -> Result<Self, UnknownConsistency> {
-        Self::ALL
-            .into_iter()
+        Self::all()
             .find(|c| c.name() == name)
             .ok_or_else(|| UnknownConsistency(name.to_owned()))
     }

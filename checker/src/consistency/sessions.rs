@@ -1,16 +1,18 @@
 //! The four session guarantees of Terry et al., "Session guarantees for weakly consistent replicated data" (PDIS
 //! 1994), section 3, checked by versions. If versions span all keys, the guarantees on writes compare across keys.
-//! Those on reads apply per key, because a read shows only its own.
+//! Those on reads apply per key, because a read shows only its own. Together they imply more: see [`across_keys`].
 //!
 //! A session is a process. Its last operation may be indeterminate, and constrains nothing because none follows it.
 
 use std::hash::Hash;
+use std::ops::ControlFlow;
 
 use rustc_hash::FxHashMap;
 
+use super::causality::{self, Event};
 use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample};
-use crate::history::{Key, Op, ProcessId};
+use crate::history::{Action, Key, Op, ProcessId};
 use crate::ledger::{observed, written};
 
 /// The role of an operation in a guarantee.
@@ -38,6 +40,74 @@ pub(super) fn all(known: &Known<'_>) -> Option<Counterexample> {
         writes_follow_reads,
     ];
     guarantees.into_iter().find_map(|guarantee| guarantee(known))
+}
+
+/// A read that misses a write on which its session depends. The four guarantees must hold individually.
+pub(super) fn across_keys(known: &Known<'_>) -> Option<Counterexample> {
+    let (events, version) = (events(known), |at: u32| known.ledger.version(known.ledger.op(at)));
+    let check = |read, write| match version(read) < version(write) {
+        true => ControlFlow::Break((read, write)),
+        false => ControlFlow::Continue(()),
+    };
+    let (read, write) =
+        causality::each_required_write(&events, |_| ControlFlow::Continue(()), check).break_value()?;
+    let path = causality::path(&events, write, read);
+    let name = |at: &u32| {
+        let op = known.ledger.op(*at);
+        format!("process {}'s {} of key {}", op.process, op.describe(), op.key)
+    };
+    let reason = format!(
+        "{} missed {}, on which it depends through {}",
+        name(&read),
+        name(&write),
+        Vec::from_iter(path[1..path.len() - 1].iter().map(name)).join(", then ")
+    );
+    Some(known.violation(AnomalyClass::SessionOrderViolation, read, &path, reason))
+}
+
+/// The dependencies among the operations whose versions are known.
+fn events(known: &Known<'_>) -> Vec<Event> {
+    let versioned = known
+        .ops()
+        .filter_map(|(at, op)| Some((op.invoked_ns, at, known.ledger.version(op)?)));
+    let mut order = Vec::from_iter(versioned);
+    order.sort_unstable();
+    // The write of each version, unless several report it.
+    let mut writes = FxHashMap::default();
+    for &(_, at, version) in order.iter().filter(|it| Side::Write.has(known.ledger.op(it.1))) {
+        let entry = writes.entry((known.ledger.op(at).key, version));
+        entry.and_modify(|write| *write = None).or_insert(Some(at));
+    }
+    let mut events = vec![Event::default(); known.history().ops.len()];
+    let mut sessions = FxHashMap::<ProcessId, (Option<u32>, Option<u32>)>::default();
+    for (_, at, version) in order {
+        let op = known.ledger.op(at);
+        let (is_write, (last_write, last_read)) =
+            (Side::Write.has(op), sessions.entry(op.process).or_default());
+        let source = match op.action {
+            _ if !is_write => writes.get(&(op.key, version)).copied().flatten(),
+            Action::Cas { from, .. } => (known.ledger.writers(op.key, from))
+                .filter(|writers| writers.count == 1)
+                .map(|writers| writers.first)
+                .filter(|write| {
+                    known
+                        .ledger
+                        .version(known.ledger.op(*write))
+                        .is_some_and(|it| it < version)
+                }),
+            _ => None,
+        };
+        events[at as usize] = Event {
+            key: op.key.0,
+            is_read: !is_write,
+            is_write,
+            last_write: *last_write,
+            last_read: *last_read,
+            source,
+        };
+        *(if is_write { last_write } else { last_read }) = Some(at);
+    }
+    events
 }
 
 /// Reads of a key never go backward.

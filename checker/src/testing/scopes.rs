@@ -122,7 +122,7 @@ fn versions_of_each_key_break_a_model_iff_no_order_of_all_writes_keeps_it() {
             .collect();
         let is_linearizable = is_linearizable(&history);
         let models = Models::new(&history, VersionScope::PerKey, &Options::default());
-        for model in Consistency::ALL.into_iter().skip(1) {
+        for model in Consistency::all().skip(1) {
             let holds = match model {
                 // Each node has an order of its own, so that keys say nothing about each other.
                 Consistency::MonotonicPerNode | Consistency::MonotonicPerLeader => {

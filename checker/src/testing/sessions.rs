@@ -126,7 +126,7 @@ fn session_guarantees_agree_with_every_order_of_the_writes() {
     for seed in 0..cases(6000) {
         let ops = ops(&mut Choices::new(seed));
         let model = [
-            Consistency::Session,
+            Consistency::SessionPerKey,
             Consistency::MonotonicReads,
             Consistency::ReadYourWrites,
             Consistency::MonotonicWrites,
@@ -142,7 +142,13 @@ fn session_guarantees_agree_with_every_order_of_the_writes() {
             found == 2 || found == usize::from(holds(&ops, model, &mut vec![0])),
             "{model}, seed {seed}: {found} {ops:#?}"
         );
-        tally[found] += 1;
+        let cannot_refute =
+            matches!(&report.verdict, RuleVerdict::Unknown(why) if why.contains("cannot refute"));
+        assert!(
+            !cannot_refute || holds(&ops, model, &mut vec![0]),
+            "{model}, seed {seed}"
+        );
+        tally[if cannot_refute { 1 } else { found }] += 1;
     }
     assert!(
         tally[0] > cases(1000) && tally[1] > cases(1000) && tally[2] * 100 < cases(6000),

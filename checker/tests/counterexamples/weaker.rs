@@ -65,7 +65,8 @@ fn a_session_that_goes_backward_over_two_keys_is_not_sequential() {
         verdict.counterexample().map(|c| c.class),
         Some(AnomalyClass::NodeWentBackward)
     );
-    assert_eq!(models.strongest(), [Consistency::Session]);
+    assert_eq!(models.holds(Consistency::Session), Some(false));
+    assert_eq!(models.holds(Consistency::SessionPerKey), Some(true));
     // The writes of two keys may have come in another order than they were made in.
     assert_eq!(
         strongest_model(&history, &Options::default()),

@@ -250,9 +250,7 @@ fn faults() -> Listing {
 }
 
 fn models() -> Listing {
-    let of_registers = Consistency::ALL
-        .iter()
-        .map(|model| row(&[model.name(), model.summary()]));
+    let of_registers = Consistency::all().map(|model| row(&[model.name(), model.summary()]));
     let level = |level: Level| row(&[level.name(), &format!("transactions: {}", level.summary())]);
     let eventual = row(&[
         EVENTUAL,

@@ -3,12 +3,18 @@
 //! If each value is written once, a read identifies its write, and each guarantee requires some writes to precede
 //! others. The guarantees hold if one order of the writes satisfies all these constraints, with each cas directly after
 //! the write that it expected.
+//!
+//! `monotonic-writes` and `writes-follow-reads` constrain the order of the writes, which reads reveal only if they are
+//! monotonic. A history that violates them only under that assumption is therefore inconclusive.
+
+use std::ops::ControlFlow;
 
 use rustc_hash::FxHashMap;
 
-use super::{Example, Findings, RuleReport, Stop, Whole};
-use crate::call::Datum;
+use super::{Example, Findings, RuleReport, RuleVerdict, Stop, Whole};
+use crate::call::{Call, Datum};
 use crate::consistency::Consistency;
+use crate::consistency::causality::{self, Event};
 use crate::model::TimedOp;
 use crate::model::lower::Named;
 use crate::model::register::{Op, Register};
@@ -24,8 +30,7 @@ const KINDS: [&str; 4] = [
 /// A reason names at most this many steps of a cycle.
 const STEPS_SHOWN: usize = 6;
 
-/// A constraint that one write precedes another, because a process performed the call `earlier` before the call
-/// `later`.
+/// A constraint that one write precedes another, because the call `later` depends on the call `earlier`.
 #[derive(Clone, Copy)]
 struct Edge {
     to: usize,
@@ -45,6 +50,31 @@ struct Did {
 }
 
 pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport, Stop> {
+    use Consistency as C;
+    let mut report = check_all(
+        whole,
+        &|guarantee| model.implies(guarantee),
+        model.implies(C::Session),
+    )?;
+    if matches!(model, C::MonotonicWrites | C::WritesFollowReads) && report.verdict == RuleVerdict::Valid {
+        let assumed = |guarantee| [model, C::MonotonicReads, C::MonotonicWrites].contains(&guarantee);
+        if let RuleVerdict::Invalid(found) = check_all(whole, &assumed, true)?.verdict {
+            report.verdict = RuleVerdict::Unknown(format!(
+                "reads without versions cannot refute `{model}` by itself, but they violate `session`: {}; report \
+                 a version with each value, or check `session`",
+                found.counterexample.reason
+            ));
+        }
+    }
+    Ok(report)
+}
+
+/// Checks the guarantees that `has` selects. `across_keys` needs monotonic reads and writes among them.
+fn check_all(
+    whole: &Whole<'_>,
+    has: &dyn Fn(Consistency) -> bool,
+    across_keys: bool,
+) -> Result<RuleReport, Stop> {
     let (calls, parts) = (&whole.calls.calls, Register::parts(whole.calls)?);
     let mut findings = Findings::new(&["ok"], &KINDS);
     let mut did = vec![Did::default(); calls.len()];
@@ -72,8 +102,8 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
     // with its call.
     let mut last = FxHashMap::<_, (Option<usize>, Vec<usize>)>::default();
     let mut before_write: FxHashMap<&Datum, Vec<(usize, usize)>> = FxHashMap::default();
-    let orders_writes = model.implies(Consistency::MonotonicWrites);
-    let follows_reads = model.implies(Consistency::WritesFollowReads);
+    let orders_writes = has(Consistency::MonotonicWrites);
+    let follows_reads = has(Consistency::WritesFollowReads);
     // If the writes of a process are not ordered, its reads form a chain of nodes instead, which all its later writes follow.
     let mut last_read: FxHashMap<&Datum, usize> = FxHashMap::default();
 
@@ -124,11 +154,11 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
             Some(seen) => {
                 let read_before = read
                     .and_then(|read| Some((did[read].saw?, read)))
-                    .filter(|_| model.implies(Consistency::MonotonicReads));
+                    .filter(|_| has(Consistency::MonotonicReads));
                 let own = wrote
                     .iter()
                     .map(|write| (*write, *write))
-                    .filter(|_| model.implies(Consistency::ReadYourWrites));
+                    .filter(|_| has(Consistency::ReadYourWrites));
                 for (write, earlier) in read_before.into_iter().chain(own) {
                     if write != seen {
                         order.link(
@@ -143,7 +173,7 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
                 }
                 *read = Some(at);
                 // Anything that follows the write that was read also follows the writes before it.
-                if model.implies(Consistency::MonotonicReads) {
+                if has(Consistency::MonotonicReads) {
                     wrote.clear();
                 } else if wrote.contains(&seen) {
                     *wrote = vec![seen];
@@ -156,24 +186,91 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
             None => {}
         }
     }
-    match order.sort() {
+    let (mut sorted, mut events) = (order.sort(), Vec::new());
+    if across_keys && sorted.is_ok() {
+        events = dependencies(calls, &did, has);
+        order.link_dependencies(whole, &events)?;
+        sorted = order.sort();
+    }
+    match sorted {
         Ok(true) => {}
         Ok(false) => findings.doubt(|| "found neither an order of the writes that keeps each cas after its write, nor a proof that none exists".to_owned()),
-        Err(cycle) => findings.found("session-order-violation", || {
-            let step = |edge: &Edge| match did[edge.later].saw.filter(|_| edge.earlier == edge.later) {
-                Some(_) => format!("{} succeeded", deed(&calls[edge.later])),
-                None => format!("{} came before its {}", deed(&calls[edge.earlier]), calls[edge.later]),
-            };
-            let steps: Vec<String> = cycle.iter().take(STEPS_SHOWN).map(step).collect();
-            let more = if cycle.len() > STEPS_SHOWN { "; and so on" } else { "" };
-            let ops = cycle.iter().flat_map(|edge| [edge.earlier, edge.later]);
-            let ops = ops.flat_map(|op| [did[op].saw.filter(|write| *write < did.len()), Some(op)]).flatten();
-            let mut ops: Vec<u32> = ops.map(|op| op as u32).collect();
-            ops.sort_unstable();
-            Example::new(ops, format!("no order of the writes satisfies the sessions: {}{more}", steps.join("; ")))
-        }),
+        Err(cycle) => findings.found("session-order-violation", || explain(calls, &did, &events, &cycle)),
     }
     Ok(findings.report(parts.len()))
+}
+
+/// The dependencies among the calls under the guarantees that `has` selects.
+fn dependencies(calls: &[Call], did: &[Did], has: &dyn Fn(Consistency) -> bool) -> Vec<Event> {
+    let (reads_own, follows_reads) = (
+        has(Consistency::ReadYourWrites),
+        has(Consistency::WritesFollowReads),
+    );
+    let mut sessions = FxHashMap::<&Datum, (Option<u32>, Option<u32>)>::default();
+    let mut events = vec![Event::default(); calls.len()];
+    for (at, (call, op)) in calls
+        .iter()
+        .zip(did)
+        .enumerate()
+        .filter(|(_, (_, op))| op.took_effect)
+    {
+        let (last_write, last_read) = sessions.entry(&call.process).or_default();
+        events[at] = Event {
+            key: op.key as u64,
+            is_read: !op.writes && op.saw.is_some(),
+            is_write: op.writes,
+            last_write: last_write.filter(|_| op.writes || reads_own),
+            last_read: last_read.filter(|_| !op.writes || follows_reads),
+            source: op
+                .saw
+                .filter(|write| *write < calls.len())
+                .map(|write| write as u32),
+        };
+        if op.has_returned {
+            *(if op.writes { last_write } else { last_read }) = Some(at as u32);
+        }
+    }
+    events
+}
+
+fn explain(calls: &[Call], did: &[Did], events: &[Event], cycle: &[Edge]) -> Example {
+    let (mut ops, mut steps) = (Vec::new(), Vec::new());
+    for &Edge { earlier, later, .. } in cycle {
+        let mut path = vec![earlier, later];
+        steps.push(if earlier == later && did[later].saw.is_some() {
+            format!("{} succeeded", deed(&calls[later]))
+        } else if calls[earlier].process == calls[later].process {
+            format!("{} came before its {}", deed(&calls[earlier]), calls[later])
+        } else {
+            path = Vec::from_iter(
+                causality::path(events, earlier as u32, later as u32)
+                    .iter()
+                    .map(|at| *at as usize),
+            );
+            let between = Vec::from_iter(path[1..path.len() - 1].iter().map(|at| deed(&calls[*at])));
+            let (write, read) = (deed(&calls[earlier]), deed(&calls[later]));
+            format!("{read} depends on {write} through {}", between.join(", then "))
+        });
+        let sources = path
+            .iter()
+            .filter_map(|op| did[*op].saw)
+            .filter(|write| *write < did.len());
+        ops.extend(sources.chain(path.iter().copied()).map(|op| op as u32));
+    }
+    ops.sort_unstable();
+    let more = if steps.len() > STEPS_SHOWN {
+        "; and so on"
+    } else {
+        ""
+    };
+    steps.truncate(STEPS_SHOWN);
+    Example::new(
+        ops,
+        format!(
+            "no order of the writes satisfies the sessions: {}{more}",
+            steps.join("; ")
+        ),
+    )
 }
 
 /// Finds the write that each op of a key observed, and the indeterminate ops that therefore took effect.
@@ -325,6 +422,23 @@ impl<'a> Order<'a> {
         }
         self.edges[from].push(edge);
         self.count += 1;
+    }
+
+    /// Orders the write that each read saw after the other writes on which the read depends.
+    fn link_dependencies(&mut self, whole: &Whole<'_>, events: &[Event]) -> Result<(), Stop> {
+        let spend = |steps, bytes| {
+            (whole.budget.spend_steps(steps, bytes).err())
+                .map_or(ControlFlow::Continue(()), ControlFlow::Break)
+        };
+        let link = |read: u32, write: u32| {
+            let (earlier, later) = (write as usize, read as usize);
+            if let Some(to) = self.did[later].saw {
+                self.link(earlier, Edge { to, earlier, later });
+            }
+            spend(1, self.count * size_of::<Edge>())
+        };
+        let spent = causality::each_required_write(events, |steps| spend(steps, 0), link).break_value();
+        spent.map_or(Ok(()), |spent| Err(spent.into()))
     }
 
     /// Returns whether an order was found that keeps the chains contiguous, or a cycle as the error.

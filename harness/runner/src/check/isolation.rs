@@ -51,14 +51,17 @@ pub fn wanted(name: &str) -> Result<Consistency> {
             "Elle's model `{name}` is not supported; check `{stronger}`, which implies it"
         )));
     }
-    let models = Consistency::ALL.map(Consistency::name);
-    let known = || models.into_iter().chain(Level::all().map(Level::name));
+    let known = || {
+        Consistency::all()
+            .map(Consistency::name)
+            .chain(Level::all().map(Level::name))
+    };
     catalog::model(name).map_err(|_| names::unknown("consistency model", name, known()))
 }
 
 /// That an isolation level is asked of what has none.
 pub fn refusal(file: &Path, level: Level, what: &str) -> Failure {
-    let models = Consistency::ALL.map(Consistency::name).join(", ");
+    let models = Vec::from_iter(Consistency::all().map(Consistency::name)).join(", ");
     Failure::Usage(format!(
         "`{level}` is a transaction isolation level, but {} contains {what}; check it for one of {models}",
         file.display()

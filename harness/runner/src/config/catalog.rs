@@ -272,7 +272,13 @@ pub fn versions(system: &dyn System) -> Option<VersionScope> {
 /// # Errors
 /// [`Failure::Usage`] if there is none, with the known ones.
 pub fn model(name: &str) -> Result<Consistency> {
-    names::find("consistency model", name, &Consistency::ALL, |model| model.name()).copied()
+    names::find(
+        "consistency model",
+        name,
+        &Vec::from_iter(Consistency::all()),
+        |model| model.name(),
+    )
+    .copied()
 }
 
 /// The planted bug of `system` that is written `NAME`, or `SYSTEM/NAME`.

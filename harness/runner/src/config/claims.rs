@@ -81,7 +81,7 @@ pub fn judged(
     };
     if was_asked_for || judged.is_empty() {
         let claims = workload.ops.map_or_else(
-            || Consistency::ALL.map(Consistency::name).to_vec(),
+            || Consistency::all().map(Consistency::name).collect(),
             Operations::claims,
         );
         return Err(Failure::Usage(format!(

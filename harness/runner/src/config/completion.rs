@@ -93,9 +93,7 @@ pub fn consistency() -> ArgValueCandidates {
 }
 
 fn models() -> impl Iterator<Item = CompletionCandidate> {
-    Consistency::ALL
-        .iter()
-        .map(|model| candidate(model.name(), model.summary()))
+    Consistency::all().map(|model| candidate(model.name(), model.summary()))
 }
 
 /// The workloads.

@@ -36,9 +36,10 @@ pub fn broken(claim: &str) -> String {
 }
 
 /// Claims that are no adjectives: what breaks one does not keep it.
-const NOUNS: [&str; 6] = [
+const NOUNS: [&str; 7] = [
     "prefix",
     "session",
+    "session-per-key",
     "read-your-writes",
     "writes-follow-reads",
     "monotonic-reads",
