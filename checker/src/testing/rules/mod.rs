@@ -7,6 +7,7 @@ mod logs;
 mod registers;
 mod sets;
 mod small;
+mod specifications;
 
 use std::collections::BTreeMap;
 
