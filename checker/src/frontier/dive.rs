@@ -17,7 +17,7 @@ use crate::sort::SortByInts;
 /// A successor state, and the operation that leads to it.
 type Choice = (u32, u32);
 /// Most steps have at most one.
-type Choices = SmallVec<[Choice; 2]>;
+pub(super) type Choices = SmallVec<[Choice; 2]>;
 
 /// A configuration on the current path, with its untried choices.
 struct Frame {
@@ -31,11 +31,12 @@ struct Frame {
     is_wide: bool,
 }
 
-struct Dive<'a, M: Model> {
+/// A partial linearization, which can be extended and shortened.
+pub(super) struct Dive<'a, M: Model> {
     model: &'a M,
     ops: &'a [TimedOp<M::Op>],
     /// Ops that returned, in the order of their returns.
-    returns: &'a [u32],
+    pub(super) returns: Vec<u32>,
     /// Ops of unknown outcome, equal ones together. They are taken in the order of their starts.
     optional: Vec<Vec<u32>>,
     is_taken: Vec<bool>,
@@ -43,11 +44,9 @@ struct Dive<'a, M: Model> {
     /// the index after the last operation.
     after: Vec<u32>,
     before: Vec<u32>,
-    order: Vec<u32>,
+    pub(super) order: Vec<u32>,
     /// The hash of the set of linearized operations. A collision can only miss a linearization.
-    taken_hash: u64,
-    /// The dead-end configurations.
-    dead: FxHashSet<(u64, u32)>,
+    pub(super) taken_hash: u64,
 }
 
 /// Looks for a linearization of `ops`, which are in the order of their starts, and returns the tags of its ops. It
@@ -59,54 +58,29 @@ pub(crate) fn dive<M: Model>(
     stalled_steps: usize,
     budget: &Budget,
 ) -> Result<Option<Vec<u32>>, Spent> {
-    let mut returns = Vec::from_iter(0..ops.len() as u32);
-    let optional = Vec::from_iter(returns.extract_if(.., |at| ops[*at as usize].end == NEVER));
-    let mut ring: Vec<u32> = returns.clone();
-    ring.push(ops.len() as u32);
-    returns.sort_by_ints(|at| ops[*at as usize].end);
-    let (mut after, mut before) = (vec![0; ops.len() + 1], vec![0; ops.len() + 1]);
-    for (at, op) in ring.iter().enumerate() {
-        let next = ring[(at + 1) % ring.len()];
-        (after[*op as usize], before[next as usize]) = (next, *op);
-    }
-    let (mut kinds, mut alike) = (FxHashMap::default(), Vec::new());
-    for at in optional {
-        let kind = *kinds.entry(ops[at as usize].op).or_insert(alike.len());
-        alike.resize_with(kinds.len(), Vec::new);
-        alike[kind].push(at);
-    }
-    let mut dive = Dive {
-        model,
-        ops,
-        returns: &returns,
-        optional: alike,
-        is_taken: vec![false; ops.len()],
-        after,
-        before,
-        order: Vec::with_capacity(ops.len()),
-        taken_hash: 0,
-        dead: FxHashSet::default(),
-    };
+    let mut dive = Dive::new(model, ops);
+    // The dead-end configurations.
+    let mut dead: FxHashSet<(u64, u32)> = FxHashSet::default();
     let mut way = vec![dive.frame(model.initial(), 0)];
     let (mut furthest, mut progress_at) = (0, 0);
     for step in 0..steps {
         let Some(frame) = way.last_mut().filter(|_| step - progress_at < stalled_steps) else {
             return Ok(None);
         };
-        if frame.settled == returns.len() {
+        if frame.settled == dive.returns.len() {
             return Ok(Some(dive.order.iter().map(|at| ops[*at as usize].tag).collect()));
         }
         if frame.settled > furthest {
             (furthest, progress_at) = (frame.settled, step);
         }
-        budget.spend(dive.dead.capacity() * 16 + model.bytes())?;
+        budget.spend(dead.capacity() * 16 + model.bytes())?;
         dive.undo(frame.taken);
         match frame.choices.pop() {
             Some((after, op)) => {
                 let settled = frame.settled;
                 dive.take(op);
                 let next = dive.frame(after, settled);
-                if !dive.dead.contains(&(dive.taken_hash, after)) {
+                if !dead.contains(&(dive.taken_hash, after)) {
                     way.push(next);
                 }
             }
@@ -115,7 +89,7 @@ pub(crate) fn dive<M: Model>(
                 frame.choices = dive.others(frame.state, frame.settled);
             }
             None => {
-                dive.dead.insert((dive.taken_hash, frame.state));
+                dead.insert((dive.taken_hash, frame.state));
                 way.pop();
             }
         }
@@ -123,8 +97,38 @@ pub(crate) fn dive<M: Model>(
     Ok(None)
 }
 
-impl<M: Model> Dive<'_, M> {
-    fn take(&mut self, op: u32) {
+impl<'a, M: Model> Dive<'a, M> {
+    pub(super) fn new(model: &'a M, ops: &'a [TimedOp<M::Op>]) -> Self {
+        let mut returns = Vec::from_iter(0..ops.len() as u32);
+        let optional = Vec::from_iter(returns.extract_if(.., |at| ops[*at as usize].end == NEVER));
+        let mut ring: Vec<u32> = returns.clone();
+        ring.push(ops.len() as u32);
+        returns.sort_by_ints(|at| ops[*at as usize].end);
+        let (mut after, mut before) = (vec![0; ops.len() + 1], vec![0; ops.len() + 1]);
+        for (at, op) in ring.iter().enumerate() {
+            let next = ring[(at + 1) % ring.len()];
+            (after[*op as usize], before[next as usize]) = (next, *op);
+        }
+        let (mut kinds, mut alike) = (FxHashMap::default(), Vec::new());
+        for at in optional {
+            let kind = *kinds.entry(ops[at as usize].op).or_insert(alike.len());
+            alike.resize_with(kinds.len(), Vec::new);
+            alike[kind].push(at);
+        }
+        Self {
+            model,
+            ops,
+            returns,
+            optional: alike,
+            is_taken: vec![false; ops.len()],
+            after,
+            before,
+            order: Vec::with_capacity(ops.len()),
+            taken_hash: 0,
+        }
+    }
+
+    pub(super) fn take(&mut self, op: u32) {
         let at = op as usize;
         self.is_taken[at] = true;
         self.order.push(op);
@@ -136,7 +140,7 @@ impl<M: Model> Dive<'_, M> {
     }
 
     /// Backtracks to the first `taken` operations. Reverse order keeps the links of the list valid.
-    fn undo(&mut self, taken: usize) {
+    pub(super) fn undo(&mut self, taken: usize) {
         while self.order.len() > taken
             && let Some(op) = self.order.pop()
         {
@@ -152,29 +156,30 @@ impl<M: Model> Dive<'_, M> {
         }
     }
 
-    /// The frame of a configuration, given the previously settled completions. Pure operations that fit are linearized
-    /// immediately.
-    fn frame(&mut self, state: u32, mut settled: usize) -> Frame {
-        let settle = |settled: &mut usize, is_taken: &[bool]| {
-            while self
-                .returns
-                .get(*settled)
-                .is_some_and(|op| is_taken[*op as usize])
-            {
+    /// Linearizes the pure operations that fit. Returns the number of settled completions, given the previous one.
+    pub(super) fn take_pure(&mut self, state: u32, mut settled: usize) -> usize {
+        let settle = |settled: &mut usize, dive: &Self| {
+            while (dive.returns.get(*settled)).is_some_and(|op| dive.is_taken[*op as usize]) {
                 *settled += 1;
             }
         };
-        settle(&mut settled, &self.is_taken);
+        settle(&mut settled, self);
         // An op that is taken keeps its link to the next one.
         let (mut op, mut end) = (self.after[self.ops.len()], self.next_end(settled));
         while let Some(next) = self.ops.get(op as usize).filter(|next| next.start <= end) {
             if self.model.is_pure(next.op) && self.model.fits(state, next.op) {
                 self.take(op);
-                settle(&mut settled, &self.is_taken);
+                settle(&mut settled, self);
                 end = self.next_end(settled);
             }
             op = self.after[op as usize];
         }
+        settled
+    }
+
+    /// The frame of a configuration, given the previously settled completions.
+    fn frame(&mut self, state: u32, settled: usize) -> Frame {
+        let settled = self.take_pure(state, settled);
         let mut choices = Choices::new();
         if let Some(op) = self.returns.get(settled) {
             self.add_steps(state, *op, &mut choices);
@@ -194,14 +199,30 @@ impl<M: Model> Dive<'_, M> {
     }
 
     /// The completed operations that are not linearized, and that began before the next completion.
-    fn under_way(&self, settled: usize) -> impl Iterator<Item = u32> {
+    pub(super) fn under_way(&self, settled: usize) -> impl Iterator<Item = u32> {
         let end = self.next_end(settled);
         let next = |at: &u32| Some(self.after[*at as usize]);
         let ring = std::iter::successors(next(&(self.ops.len() as u32)), next);
         ring.take_while(move |at| self.ops.get(*at as usize).is_some_and(|op| op.start <= end))
     }
 
-    fn add_steps(&self, state: u32, op: u32, choices: &mut Choices) {
+    /// The indeterminate operations that began before the next completion, and are the first of their kind not taken.
+    pub(super) fn available(&self, settled: usize) -> impl Iterator<Item = u32> {
+        let end = self.next_end(settled);
+        let has_begun = move |at: &u32| self.ops[*at as usize].start <= end;
+        let begun = self.optional.iter().take_while(move |alike| has_begun(&alike[0]));
+        let next =
+            begun.filter_map(|alike| alike.get(alike.partition_point(|at| self.is_taken[*at as usize])));
+        next.copied().filter(has_begun)
+    }
+
+    /// Whether it can be useful to linearize `op` before an operation that is in progress.
+    pub(super) fn may_help(&self, state: u32, op: u32, settled: usize) -> bool {
+        let action = |at: u32| self.ops[at as usize].op;
+        (self.under_way(settled)).any(|other| self.model.may_help(state, action(op), action(other)))
+    }
+
+    pub(super) fn add_steps(&self, state: u32, op: u32, choices: &mut Choices) {
         self.model
             .each_step(state, self.ops[op as usize].op, |after| choices.push((after, op)));
     }
@@ -210,18 +231,14 @@ impl<M: Model> Dive<'_, M> {
     /// completed ones.
     fn others(&self, state: u32, settled: usize) -> Choices {
         let wanted = self.returns[settled];
-        let TimedOp { op: action, end, .. } = self.ops[wanted as usize];
-        let has_begun = |at: &u32| self.ops[*at as usize].start <= end;
+        let action = self.ops[wanted as usize].op;
         let mut steps = Choices::new();
         for at in self.under_way(settled).filter(|at| *at != wanted) {
             self.add_steps(state, at, &mut steps);
         }
         let required = steps.len();
-        for alike in self.optional.iter().take_while(|alike| has_begun(&alike[0])) {
-            let next = alike.get(alike.partition_point(|at| self.is_taken[*at as usize]));
-            if let Some(at) = next.filter(|at| has_begun(at)) {
-                self.add_steps(state, *at, &mut steps);
-            }
+        for at in self.available(settled) {
+            self.add_steps(state, at, &mut steps);
         }
         let mut choices: Vec<(bool, bool, Choice)> = (0..)
             .zip(steps)
@@ -236,7 +253,7 @@ impl<M: Model> Dive<'_, M> {
 }
 
 /// Random bits for an op (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", OOPSLA 2014).
-fn mark(op: u32) -> u64 {
+pub(super) fn mark(op: u32) -> u64 {
     let mut bits = (u64::from(op) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

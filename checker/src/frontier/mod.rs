@@ -31,6 +31,7 @@
 //! immediately, another builds on it, or it completes. If it is observed later, it can be taken then, and what it would
 //! have hidden is taken instead.
 
+mod best_first;
 mod dive;
 mod live;
 mod model;
@@ -41,6 +42,7 @@ mod table;
 mod tests;
 mod widening;
 
+pub(crate) use best_first::best_first;
 pub(crate) use dive::dive;
 pub(crate) use model::{Model, Register, TimedOp, register_ops};
 pub(crate) use search::Answer;

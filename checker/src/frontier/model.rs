@@ -47,6 +47,12 @@ pub(crate) trait Model {
         true
     }
 
+    /// Whether it can be useful to apply `op` in `state` before `other`. Only the best-first search asks.
+    fn may_help(&self, state: u32, op: Self::Op, other: Self::Op) -> bool {
+        let _ = (state, op, other);
+        true
+    }
+
     /// Whether the result of the pure `op` is possible in `state`.
     fn fits(&self, state: u32, op: Self::Op) -> bool {
         let mut fits = false;

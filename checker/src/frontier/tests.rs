@@ -68,6 +68,40 @@ fn a_beam_finds_only_linearizations_and_a_relaxation_misses_none() {
 }
 
 #[test]
+fn the_best_first_search_finds_valid_orders_despite_timeouts() {
+    use crate::model::{TimedOp, validate};
+    struct Plain;
+    impl crate::model::Model for Plain {
+        type State = u32;
+        type Op = crate::lower::Effect;
+        fn initial(&self) -> u32 {
+            super::Model::initial(&Register)
+        }
+        fn step(&self, state: &u32, op: &Self::Op) -> Vec<u32> {
+            let mut after = Vec::new();
+            super::Model::each_step(&Register, *state, *op, |state| after.push(state));
+            after
+        }
+    }
+    for seed in 0..cases(50) {
+        let mut ops = register_ops(&split(&history(seed, 1000, 5, 5, 0))[0]);
+        (0..).zip(&mut ops).for_each(|(tag, op)| op.tag = tag);
+        let order = super::best_first(&Register, &ops, 50_000, &Budget::new(None, 1 << 30)).unwrap();
+        let timed = ops.iter().map(|op| TimedOp {
+            op: op.op,
+            start_ns: op.start,
+            end_ns: Some(op.end).filter(|end| *end != crate::lower::NEVER),
+        });
+        let order = order.unwrap_or_else(|| panic!("seed {seed}"));
+        assert_eq!(
+            validate(&Plain, &Vec::from_iter(timed), &order),
+            Ok(()),
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
 fn a_beam_with_spare_writes_takes_few_steps_per_op() {
     let ops = register_ops(&split(&history(1, 20_000, 8, 20, 0))[0]);
     let walk = walk(

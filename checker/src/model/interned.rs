@@ -97,6 +97,7 @@ impl<'a, M: Model> Interned<'a, M> {
 trait Source {
     fn successors(&self, state: u32, op: u32) -> Vec<u32>;
     fn may_reach(&self, state: u32, op: u32) -> bool;
+    fn may_help(&self, state: u32, op: u32, other: u32) -> bool;
     fn bytes(&self) -> usize;
 }
 
@@ -111,6 +112,11 @@ impl<M: Model> Source for Interned<'_, M> {
             &self.states.borrow().things[state as usize],
             &self.ops[op as usize],
         )
+    }
+
+    fn may_help(&self, state: u32, op: u32, other: u32) -> bool {
+        let state = &self.states.borrow().things[state as usize];
+        (self.model).may_help(state, &self.ops[op as usize], &self.ops[other as usize])
     }
 
     fn bytes(&self) -> usize {
@@ -183,6 +189,10 @@ impl frontier::Model for Machine<'_> {
 
     fn may_reach(&self, state: u32, op: u32) -> bool {
         self.source.may_reach(state, op)
+    }
+
+    fn may_help(&self, state: u32, op: u32, other: u32) -> bool {
+        self.source.may_help(state, op, other)
     }
 
     fn bytes(&self) -> usize {

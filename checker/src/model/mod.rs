@@ -162,6 +162,13 @@ pub trait Model {
         true
     }
 
+    /// Whether it can be useful to apply the update `op` in `state` before the concurrent operation `other`. It only guides a
+    /// heuristic, so no result makes a verdict wrong.
+    fn may_help(&self, state: &Self::State, op: &Self::Op, other: &Self::Op) -> bool {
+        let _ = (state, op, other);
+        true
+    }
+
     /// Decides `ops` without a search, if a faster exact algorithm applies. No operation ends before it starts.
     ///
     /// # Errors

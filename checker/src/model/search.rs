@@ -50,12 +50,20 @@ pub(super) fn search<M: Model>(
 const DIVE_STEPS: usize = 10_000;
 const DIVE_STEPS_PER_OP: usize = 20;
 
-/// A linearization, if a short depth-first search finds one.
+/// The number of configurations without progress after which the best-first search gives up.
+const STALLED_STEPS: usize = 50_000;
+
+/// A linearization, if a short search finds one.
 #[inline(never)]
 fn by_dive<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
     let (interned, numbers) = Interned::new(model, ops.iter().map(|op| &op.op));
     let machine = interned.machine();
     let timed = timed(&machine, ops, numbers);
+    if timed.iter().any(|op| op.end == NEVER)
+        && let Some(order) = frontier::best_first(&machine, &timed, STALLED_STEPS, budget)?
+    {
+        return Ok(Some(order));
+    }
     let steps = DIVE_STEPS + DIVE_STEPS_PER_OP * timed.len();
     frontier::dive(&machine, &timed, steps, steps, budget)
 }

@@ -78,6 +78,19 @@ impl Model for Set {
         matches!(op, Op::Contains(..) | Op::Read(_) | Op::Nothing)
     }
 
+    /// An update helps a response that needs it, and an opposite update of its element.
+    fn may_help(&self, elements: &Vec<u32>, op: &Op, other: &Op) -> bool {
+        let (Op::Add(element) | Op::Remove(element)) = op else {
+            return false;
+        };
+        let (adds, is_in) = (matches!(op, Op::Add(_)), elements.binary_search(element).is_ok());
+        match other {
+            Op::Read(all) => adds != is_in && all.binary_search(element).is_ok() == adds,
+            Op::Contains(asked, answer) => adds != is_in && asked == element && *answer == adds,
+            _ => other.element() == Some(*element) && other != op,
+        }
+    }
+
     fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
         grow_only::decide(ops, budget)
     }
