@@ -18,6 +18,7 @@ use crate::graph::{Graph, Kind, Kinds, Paths, Steps};
 use crate::level::{Isolation, Level, Order};
 use crate::limits::{Limits, Spent};
 use crate::numbers::NONE;
+use crate::serial_order;
 use crate::weak::direct;
 
 /// The value of [`Pair::because`] for a pair that was guessed.
@@ -225,15 +226,18 @@ impl<'f> Judge<'f> {
         }
     }
 
-    /// Orders the remaining versions of each key by invocation, and returns the result if it satisfies the level. This
-    /// needs no inference.
+    /// Orders the remaining versions of each key by invocation, or else by a serial execution, and returns the result if
+    /// it satisfies the level. This needs no inference.
     fn as_they_came(&self, level: Level) -> Option<Facts> {
         if self.facts.is_ordered() || level.isolation == Isolation::ParallelSnapshotIsolation {
             return None;
         }
-        let whole = self.facts.ranked(&ranks(self.facts, &[], level)?);
-        let graph = of_level(graph(&whole, &[], forbidden(level), Reads::Last), level);
-        graph.order(forbidden(level)).map(|_| whole)
+        let satisfying = |ranks: Vec<u32>| {
+            let whole = self.facts.ranked(&ranks);
+            let graph = of_level(graph(&whole, &[], forbidden(level), Reads::Last), level);
+            graph.order(forbidden(level)).map(|_| whole)
+        };
+        satisfying(ranks(self.facts, &[], level)?).or_else(|| satisfying(serial_order::ranks(self.facts)?))
     }
 
     /// Searches for a version order that includes `pairs` and satisfies the level.

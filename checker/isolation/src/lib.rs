@@ -49,6 +49,7 @@ mod observe;
 mod observed;
 mod quick;
 mod report;
+mod serial_order;
 mod set_members;
 mod sets;
 mod steps;

@@ -47,6 +47,30 @@ fn many_sessions_cost_no_more_than_few() {
     assert_eq!(report.limit, None);
 }
 
+#[test]
+fn a_serial_order_is_found_among_overlapping_transactions() {
+    let mut txns = serial(2_000);
+    for (at, txn) in (0..).zip(&mut txns) {
+        (txn.start, txn.end) = (
+            txn.start + 100 - at * 7919 % 100,
+            txn.end + 100 + at * 104_729 % 100,
+        );
+    }
+    txns.sort_by_key(|txn| txn.start);
+    let (calls, limits) = (calls(&txns), Limits::new(&Options::default()));
+    let txns = Txns::of(&calls, &limits).unwrap().unwrap();
+    let facts = Facts::of(&txns, &observe(&txns));
+    let whole = facts.ranked(&crate::serial_order::ranks(&facts).expect("they are strictly serializable"));
+    let kinds = Kinds::of(&[
+        Kind::WriteWrite,
+        Kind::WriteRead,
+        Kind::ReadWrite,
+        Kind::Update,
+        Kind::RealTime,
+    ]);
+    assert!(graph(&whole, &[], kinds, Reads::Last).order(kinds).is_some());
+}
+
 /// Of ten thousand sessions nothing follows for the order of most writes, and yet one is found.
 #[test]
 fn many_sessions_are_serializable_though_one_read_is_stale() {
