@@ -7,6 +7,10 @@ def initial():
     return None
 
 
+def partition(op):
+    return op.key
+
+
 def step(state, op):
     if op.f == "read":
         return state, state

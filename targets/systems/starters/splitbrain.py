@@ -75,7 +75,10 @@ UNKNOWN: Any = _Unknown()
 
 
 class Op(NamedTuple):
-    """An operation of a workload. Only `check` receives the fields from `outcome` on."""
+    """An operation of a workload. Reading a field that is not available raises an error.
+
+    `Client.invoke` has the fields up to `key`, `step` and `partition` those up to `process`, and `check` has all.
+    """
 
     f: str
     value: Any = None

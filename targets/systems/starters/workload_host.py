@@ -8,30 +8,101 @@ from __future__ import annotations
 
 import dataclasses
 import importlib.util
+import inspect
 import json
 import os
 import re
 import signal
 import sys
+import time
 import traceback
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable, Generator, Iterator
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
 from random import Random
 from types import GeneratorType, ModuleType
-from typing import Any
+from typing import Any, NoReturn
 
 import splitbrain
 from splitbrain import UNKNOWN, Message, Op
 
 SCALARS = (type(None), bool, int, float, str, bytes, Decimal, Fraction, Enum)
 LONG_NUMBER = re.compile(r"\d{19}")
+# `check` is repeated, to detect nondeterminism, only if that takes no noticeable part of the time limit.
+REPEATED_CHECK_SECONDS_MAX = 0.1
 
 
 class WorkloadError(Exception):
     """The workload does not follow its interface."""
+
+
+class Interruption(BaseException):
+    """It passes through the workload's own `except Exception`."""
+
+
+class NeedsProcess(Interruption):
+    """`step` read `op.process`. It is sent only then, because it multiplies the number of distinct transitions."""
+
+
+class UnavailableField(Interruption):
+    """The workload read a field of an operation that has no value there."""
+
+
+class Unavailable:
+    """Stands for such a field if the operation is unpacked or printed."""
+
+    def __repr__(self) -> str:
+        return "<unavailable>"
+
+    def __bool__(self) -> NoReturn:
+        raise UnavailableField("this field of the operation is available only in `check(history)`")
+
+
+UNAVAILABLE: Any = Unavailable()
+
+
+def checked_field(name: str) -> Any:
+    index = Op._fields.index(name)
+    return property(lambda op: op[index])
+
+
+class PartialOp(Op):
+    """An operation that lacks some fields."""
+
+    __slots__ = ()
+    outcome, process, start_ns, end_ns, position = map(checked_field, Op._fields[4:])
+
+    def __getitem__(self, index: Any) -> Any:
+        value = tuple.__getitem__(self, index)
+        if value is UNAVAILABLE:
+            name = Op._fields[index]
+            places = "`step`, `partition` and " if name in ("outcome", "process") else ""
+            raise UnavailableField(f"`op.{name}` is available only in {places}`check(history)`")
+        return value
+
+
+class AnonymousOp(PartialOp):
+    """An operation whose process was not sent."""
+
+    __slots__ = ()
+
+    def __getitem__(self, index: Any) -> Any:
+        fields = Op._fields[index]
+        if "process" in (fields if isinstance(index, slice) else [fields]):
+            raise NeedsProcess
+        return super().__getitem__(index)
+
+    def __iter__(self) -> NoReturn:
+        raise NeedsProcess
+
+
+def model_op(op: Message) -> Op:
+    """The operation that `step` and `partition` receive."""
+    kind, outcome = PartialOp if "process" in op else AnonymousOp, "ok" if "result" in op else "info"
+    known = op["f"], op["value"], op.get("result", UNKNOWN), op.get("key"), outcome, op.get("process", UNAVAILABLE)
+    return kind(*known, UNAVAILABLE, UNAVAILABLE, UNAVAILABLE)
 
 
 def load(path: str) -> ModuleType:
@@ -59,41 +130,99 @@ def misuse(function: Callable[..., Any], problem: str) -> WorkloadError:
     return WorkloadError(f"Traceback (most recent call last):\n{place}{problem}")
 
 
-def canonical(value: Any) -> Any:
-    """A deep copy in which equal sets have the same order, so that `repr` identifies it."""
-    if isinstance(value, SCALARS):
+def canonical(value: Any, reverse: bool = False) -> Any:
+    """A deep copy in which equal sets have the same order. `reverse` reverses the order of each dictionary."""
+    if isinstance(value, SCALARS) or value is UNKNOWN or value is UNAVAILABLE:
         return value
     if isinstance(value, tuple) and hasattr(value, "_fields"):
-        return type(value)(*map(canonical, value))
+        return type(value)(*(canonical(item, reverse) for item in value))
     if isinstance(value, deque):
-        return deque(map(canonical, value), value.maxlen)
+        return deque((canonical(item, reverse) for item in value), value.maxlen)
     if isinstance(value, (tuple, list)):
-        return type(value)(map(canonical, value))
+        return type(value)(canonical(item, reverse) for item in value)
     if isinstance(value, (set, frozenset)):
         return type(value)(sorted(map(canonical, value), key=repr))
     if isinstance(value, dict):
-        # A model may depend on the order of the keys.
         copy = value.copy()
         copy.clear()
-        for key, item in value.items():
-            copy[key] = canonical(item)
+        for key, item in reversed(value.items()) if reverse and not isinstance(value, OrderedDict) else value.items():
+            copy[key] = canonical(item, reverse)
         return copy
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         fields = dataclasses.fields(value)
         if all(field.repr and field.init for field in fields) and hasattr(type(value).__repr__, "__wrapped__"):
-            return type(value)(**{field.name: canonical(getattr(value, field.name)) for field in fields})
+            return type(value)(**{field.name: canonical(getattr(value, field.name), reverse) for field in fields})
     raise TypeError(
         f"a state contains a {type(value).__name__}; use numbers, strings, tuples, lists, sets, dictionaries, and "
         "dataclasses with the default `repr`"
     )
 
 
+def identity(value: Any, is_ordered: bool) -> Any:
+    """A hashable value that is equal for equal states. With `is_ordered`, the order of dictionaries counts too."""
+    if isinstance(value, SCALARS):
+        return value
+    if isinstance(value, (tuple, list, deque)):
+        return type(value), tuple([identity(item, is_ordered) for item in value])
+    if isinstance(value, (set, frozenset)):
+        return frozenset(value)
+    if isinstance(value, dict):
+        items = [(key, identity(item, is_ordered)) for key, item in value.items()]
+        return type(value), tuple(items) if is_ordered or isinstance(value, OrderedDict) else frozenset(items)
+    if dataclasses.is_dataclass(value):
+        fields = [field.name for field in dataclasses.fields(value) if field.compare]
+        return type(value), tuple([identity(getattr(value, name), is_ordered) for name in fields])
+    return canonical(value)
+
+
+def is_recorded_as(result: Any, recorded: Any) -> bool:
+    """Whether a result equals a JSON value, which has lists for tuples and sets, and strings for keys."""
+    if result == recorded:
+        return True
+    if isinstance(result, (tuple, list, deque)) and isinstance(recorded, list):
+        return len(result) == len(recorded) and all(map(is_recorded_as, result, recorded))
+    if isinstance(result, (set, frozenset)) and isinstance(recorded, list):
+        rest = set(result)
+        for item in recorded:
+            is_plain = isinstance(item, SCALARS) and item in rest
+            found = item if is_plain else next((own for own in rest if is_recorded_as(own, item)), UNKNOWN)
+            if found is UNKNOWN:
+                return False
+            rest.remove(found)
+        return not rest
+    if isinstance(result, dict) and isinstance(recorded, dict):
+        named = {key if isinstance(key, str) else json.dumps(key): item for key, item in result.items()}
+        return named.keys() == recorded.keys() and all(is_recorded_as(named[key], recorded[key]) for key in named)
+    if isinstance(result, (Decimal, Fraction)):
+        return bool(float(result) == recorded)
+    if isinstance(result, int) and not -(2**63) <= result < 2**64:
+        return bool(str(result) == recorded)
+    return result is UNKNOWN and recorded is None
+
+
+def with_returned(generator: Generator[Any, Any, Any]) -> Generator[Any, Any, None]:
+    """What a generator yields, and then what it returns: one item, or a list of them."""
+    last = yield from generator
+    for item in last if isinstance(last, list) else [] if last is None else [last]:  # noqa: UP028 - a list has no `send`
+        yield item
+
+
 def to_json(value: Any) -> Any:
     if value is UNKNOWN:
         return None
     if isinstance(value, (set, frozenset)):
-        return sorted(value)
+        try:
+            return sorted(value)
+        except TypeError:
+            return sorted(value, key=repr)
+    if isinstance(value, deque):
+        return list(value)
     raise TypeError(f"{value!r} is not a JSON value; return numbers, strings, lists and dictionaries")
+
+
+def expected_json(value: Any) -> Any:
+    """A model's result may also be an exact number."""
+    return float(value) if isinstance(value, (Decimal, Fraction)) else to_json(value)
 
 
 def check_integers(value: Any) -> None:
@@ -112,9 +241,13 @@ class Model:
         self.workload = workload
         self.randoms: dict[int, Random] = {}
         self.clients: dict[int, Generator[Any, Any, Any]] = {}
-        # The name of a state is the `repr` of its canonical form.
-        self.states: dict[str, Any] = {}
-        self.names: dict[str, str] = {}
+        self.finals: dict[int, Generator[Any, Any, Any]] = {}
+        # The name of a state is the `repr` of the first one that equals it. Each has a copy with reversed dictionaries.
+        self.states: dict[str, tuple[Any, Any]] = {}
+        self.names: dict[Any, str] = {}
+        self.partitions: dict[Any, str] = {}
+        # Whether `step` was found to depend on the order of a dictionary, which equality ignores.
+        self.is_ordered = False
 
     def describe(self) -> Message:
         defined = {name for name in vars(self.workload) if callable(getattr(self.workload, name))}
@@ -129,6 +262,7 @@ class Model:
             "sequential": is_sequential,
             "partitioned": "partition" in defined,
             "runnable": {"generate", "Client"} <= defined,
+            "stepwise_final": inspect.isgeneratorfunction(inspect.unwrap(getattr(self.workload, "final", list))),
         }
 
     def generate(self, client: int, seed: int, result: Any = UNKNOWN) -> Message:
@@ -140,13 +274,23 @@ class Model:
                 del self.clients[client]
         op = generate(self.randoms.setdefault(client, Random(f"{seed} {client}")))
         if isinstance(op, GeneratorType):
-            self.clients[client] = op
+            op = self.clients[client] = with_returned(op)
             op = next(op, None)
         return self.request(generate, op)
 
-    def final(self) -> Message:
-        final = getattr(self.workload, "final", list)
-        return {"ops": [self.request(final, op) for op in final()]}
+    def final(self, client: int | None = None, result: Any = None) -> Message:
+        final: Any = getattr(self.workload, "final", list)
+        if client is None:
+            ops = final()
+            if isinstance(ops, GeneratorType) and ops.gi_code.co_name != "<genexpr>":
+                raise misuse(final, "it returned a generator, which would receive no results; use `yield from`")
+            return {"ops": [self.request(final, op) for op in ops]}
+        if client not in self.finals:
+            self.finals[client] = with_returned(final())
+        try:
+            return {"ops": [self.request(final, self.finals[client].send(result))]}
+        except StopIteration:
+            return {"ops": []}
 
     @staticmethod
     def request(function: Callable[..., Any], op: Any) -> Message:
@@ -156,10 +300,10 @@ class Model:
 
     def partition(self, ops: list[Message]) -> Message:
         partition = self.workload.partition
-        keys = [partition(Op(**op)) for op in ops]
-        if keys != [partition(Op(**op)) for op in ops]:
+        keys = [partition(model_op(op)) for op in ops]
+        if keys != [partition(model_op(op)) for op in ops]:
             raise misuse(partition, "it is not deterministic; make the key depend only on the operation")
-        return {"keys": [repr(canonical(key)) for key in keys]}
+        return {"keys": [self.partitions.setdefault(identity(key, False), str(len(self.partitions))) for key in keys]}
 
     def initial(self) -> Message:
         initial = self.workload.initial
@@ -169,43 +313,61 @@ class Model:
         return {"state": first}
 
     def name(self, function: Callable[..., Any], state: Any) -> str:
-        text = repr(state)
-        if text not in self.names:
-            try:
+        try:
+            key = identity(state, self.is_ordered)
+            if key not in self.names:
                 state = canonical(state)
-            except TypeError as error:
-                raise misuse(function, str(error)) from None
-            self.names[text] = repr(state)
-            self.states.setdefault(self.names[text], state)
-        return self.names[text]
+                name = repr(state)
+                twin = canonical(state, reverse=True) if "{" in name and not self.is_ordered else state
+                name += f" #{len(self.states)}" if name in self.states else ""
+                self.names[key], self.states[name] = name, (state, twin)
+        except TypeError as error:
+            raise misuse(function, str(error)) from None
+        return self.names[key]
 
     def outcomes(self, state: Any, op: Op) -> list[Any]:
         outcomes = self.workload.step(state, op)
+        if isinstance(outcomes, GeneratorType):
+            outcomes = with_returned(outcomes)
         return list(outcomes) if isinstance(outcomes, (list, Iterator)) else [outcomes]
 
+    def has_outcomes(self, state: Any, op: Op, outcomes: list[Any]) -> bool:
+        try:
+            own = self.outcomes(state, op)
+        except Exception:  # noqa: BLE001 - the equal state raised none
+            return False
+        return own == outcomes or (all(it in outcomes for it in own) and all(it in own for it in outcomes))
+
     def step(self, state: str, op: Message) -> Message:
-        step, before, call = self.workload.step, self.states[state], Op(**op)
+        step, (before, twin), call = self.workload.step, self.states[state], model_op(op)
         arguments = repr((before, op))
         outcomes = self.outcomes(before, call)
         if repr((before, op)) != arguments:
             raise misuse(step, f"it modified its arguments in the state {state}; return a modified copy instead")
-        if (again := self.outcomes(before, call)) != outcomes:
-            raise misuse(
-                step,
-                f"it is not deterministic: in the state {state} it returned {outcomes}, and then {again}; "
-                "to allow several outcomes, yield each of them",
-            )
+        if not self.has_outcomes(twin, call, outcomes):
+            if (again := self.outcomes(before, call)) != outcomes or twin is before:
+                raise misuse(
+                    step,
+                    f"it is not deterministic: in the state {state} it returned {outcomes}, and then {again}; "
+                    "to allow several outcomes, yield each of them",
+                )
+            self.is_ordered, self.names, self.states = True, {}, {}
+            return {"restart": "states"}
         if not all(type(outcome) is tuple and len(outcome) == 2 for outcome in outcomes):
             raise misuse(step, f"it returned {outcomes}; return the next state and the result")
-        return {"outcomes": [(state if new is before else self.name(step, new), result) for new, result in outcomes]}
+        return {
+            "outcomes": [(state if new is before else self.name(step, new), result) for new, result in outcomes],
+            "matches": ["result" not in op or is_recorded_as(result, op["result"]) for _, result in outcomes],
+        }
 
     def check(self, history: list[Message]) -> Message:
         check, ops = self.workload.check, tuple(Op(**op, position=index) for index, op in enumerate(history))
-        arguments = repr(history)
+        arguments, started = repr(history), time.monotonic()
         violation = check(ops)
+        is_repeated = time.monotonic() - started < REPEATED_CHECK_SECONDS_MAX
         if repr(history) != arguments:
             raise misuse(check, "it modified the history; work on a copy instead")
-        if violation != check(ops):
+        if is_repeated and violation != check(ops):
             raise misuse(check, "it is not deterministic; make its result depend only on the history")
         if violation is None:
             return {}
@@ -218,7 +380,7 @@ def serve_model(path: str) -> None:
     # Whatever the workload prints must not reach the protocol.
     responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0)
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
-    encode = json.JSONEncoder(default=to_json, allow_nan=False, check_circular=False).encode
+    encode = json.JSONEncoder(default=expected_json, allow_nan=False, check_circular=False).encode
     # A background job inherits an ignored SIGINT, by which Splitbrain asks for the traceback of a hang.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     model = None
@@ -228,8 +390,11 @@ def serve_model(path: str) -> None:
             model = model or Model(load(path))
             fields = getattr(model, request.pop("type"))(**request)
             response = encode(fields)
-            if LONG_NUMBER.search(response):
+            # The results of a step were already compared, and are only displayed.
+            if "matches" not in fields and LONG_NUMBER.search(response):
                 check_integers(fields)
+        except NeedsProcess:
+            response = encode({"restart": "process"})
         except BaseException as error:  # noqa: BLE001 - Splitbrain interrupts a workload that hangs, to get its traceback
             response = encode({"error": explain(error)})
         responses.write(response.encode() + b"\n")
@@ -250,8 +415,8 @@ class Client(splitbrain.Store):
             getattr(self.client, "setup", lambda: None)()
             return {}
         try:
-            result = self.client.invoke(Op(request["f"], request["value"]))
-        except NameError as error:
+            result = self.client.invoke(PartialOp(request["f"], request["value"], UNKNOWN, None, *[UNAVAILABLE] * 5))
+        except (NameError, UnavailableField) as error:
             raise splitbrain.ClientError(explain(error)) from error
         except (AttributeError, TypeError, LookupError) as error:
             # A lost connection can cause these too. If the client is wrong, the message alone does not locate the mistake.

@@ -78,7 +78,7 @@ impl Search<'_> {
     /// The results that the model allows for an operation in a state.
     fn expected(&self, state: u32, position: u32) -> Vec<Value> {
         let outcomes = self.outcomes(state, self.ops[position as usize].op);
-        let mut results: Vec<Value> = outcomes.into_iter().map(|(_, result)| result).collect();
+        let mut results: Vec<Value> = outcomes.into_iter().map(|(_, result, _)| result).collect();
         results.dedup();
         results
     }

@@ -1,6 +1,7 @@
 //! The operations of a workload's program.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -20,6 +21,11 @@ struct Generated {
     value: Value,
 }
 
+#[derive(Deserialize)]
+struct Final {
+    ops: Vec<Generated>,
+}
+
 pub(super) struct Generator {
     /// After an error, no more operations are generated.
     process: Result<Process, String>,
@@ -31,10 +37,21 @@ pub(super) struct Generator {
     final_ops: Option<Vec<Generated>>,
     /// How many of those each client has completed.
     completed: HashMap<Thread, usize>,
+    /// If final operations depend on results: each client's current one, or `None` once it has finished.
+    current: HashMap<Thread, Option<Generated>>,
+    /// It is set until a client has finished such operations.
+    awaits_final: Option<&'static AtomicBool>,
 }
 
 impl Generator {
-    pub(super) fn new(process: Result<Process, String>, seed: u64) -> Self {
+    pub(super) fn new(
+        process: Result<Process, String>,
+        seed: u64,
+        awaits_final: Option<&'static AtomicBool>,
+    ) -> Self {
+        if let (Ok(process), Some(awaits_final)) = (&process, awaits_final) {
+            awaits_final.store(process.description.stepwise_final, Ordering::Relaxed);
+        }
         Self {
             process,
             seed,
@@ -42,12 +59,32 @@ impl Generator {
             results: HashMap::new(),
             final_ops: None,
             completed: HashMap::new(),
+            current: HashMap::new(),
+            awaits_final,
         }
     }
 
     fn ask<T: DeserializeOwned>(&mut self, kind: &str, fields: &str) -> Option<T> {
         let response = self.process.as_mut().ok()?.ask(kind, fields, STEP_TIMEOUT);
         response.map_err(|error| self.process = Err(error)).ok()
+    }
+
+    /// The next final operation, given the result of the previous one. One that did not succeed is repeated.
+    fn next_final(&mut self, thread: Thread) -> Option<Generated> {
+        let result = match (self.current.get(&thread), self.results.remove(&thread)) {
+            (None, _) => String::new(),
+            (Some(Some(_)), Some(result)) => format!(",\"result\":{result}"),
+            (Some(current), _) => return current.clone(),
+        };
+        let next = self
+            .ask::<Final>("final", &format!(",\"client\":{}{result}", thread.0))?
+            .ops
+            .pop();
+        if let (None, Some(awaits_final)) = (&next, self.awaits_final) {
+            awaits_final.store(false, Ordering::Relaxed);
+        }
+        self.current.insert(thread, next.clone());
+        next
     }
 
     fn op(&mut self, Generated { f, value }: Generated) -> Option<Op> {
@@ -121,9 +158,8 @@ impl OpGenerator for Generator {
     }
 
     fn last(&mut self, thread: Thread, _before: Option<&Value>) -> Option<Op> {
-        #[derive(Deserialize)]
-        struct Final {
-            ops: Vec<Generated>,
+        if self.process.as_ref().ok()?.description.stepwise_final {
+            return self.next_final(thread).and_then(|generated| self.op(generated));
         }
         if self.final_ops.is_none() {
             self.final_ops = Some(self.ask::<Final>("final", "")?.ops);

@@ -11,6 +11,7 @@ mod search;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use splitbrain_checker::call::Call;
@@ -39,6 +40,8 @@ pub(crate) struct Program {
     /// The names of the read-only operations.
     pub(crate) reads: BTreeSet<String>,
     is_sequential: bool,
+    /// Whether the run's final operations wait for something, and no client has finished them.
+    awaits_final: AtomicBool,
     /// The running model, which keeps its transitions for later checks of the same run, or its first error.
     session: Mutex<Option<std::result::Result<Session, BadCall>>>,
 }
@@ -50,6 +53,7 @@ impl Program {
             launch,
             reads,
             is_sequential: false,
+            awaits_final: AtomicBool::new(false),
             session: Mutex::new(None),
         }
     }
@@ -78,7 +82,7 @@ impl Program {
 
     pub(crate) fn workload(&'static self) -> &'static Workload {
         let operations = Operations {
-            generator: |_, _| Box::new(Generator::new(Err(NOT_STARTED.to_owned()), 0)),
+            generator: |_, _| Box::new(Generator::new(Err(NOT_STARTED.to_owned()), 0, None)),
             model: Model::Custom(self),
             claim: OWN_RULE,
             effect: |_| Effect::Both,
@@ -100,12 +104,12 @@ impl Program {
         }))
     }
 
-    pub(crate) fn generator(&self, seed: u64) -> Box<dyn OpGenerator> {
+    pub(crate) fn generator(&'static self, seed: u64) -> Box<dyn OpGenerator> {
         let process = self
             .launch
             .as_ref()
             .map_or(Err(NOT_STARTED.to_owned()), Process::start);
-        Box::new(Generator::new(process, seed))
+        Box::new(Generator::new(process, seed, Some(&self.awaits_final)))
     }
 }
 
@@ -182,7 +186,16 @@ impl Checker for Program {
             .as_mut()
             .map_err(|error| error.clone())?
             .check(calls, limits);
-        // In a run, an early check that hangs must not delay the final one. `check` goes on with its next file.
+        // A rule about the whole history may rely on the final operations, as one about a drained queue does.
+        let is_premature = !self.is_sequential && self.awaits_final.load(Ordering::Relaxed);
+        let verdict = verdict.map(|verdict| match verdict {
+            Verdict::Invalid(found) if is_premature => Verdict::Unknown(format!(
+                "{}, but no client finished `final()`; if it only needs more time, lower --rate",
+                found.reason
+            )),
+            verdict => verdict,
+        });
+        // A run reports the first error of its model. `check` continues with its next file.
         verdict.inspect_err(|error| *session = launch.is_of_run().then(|| Err(error.clone())))
     }
 }

@@ -1,6 +1,6 @@
 //! Checks a history with the model of a workload's program.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use serde::Deserialize;
@@ -10,18 +10,42 @@ use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::BadCall;
 
-use super::process::{LONG_TIMEOUT, Launch, Process};
-use super::search::{Search, Transitions};
+use super::process::{Launch, NoResponse, Process};
+use super::search::{Restart, Search, Transitions};
 use crate::workload::checker::{Verdict, Violation};
 
 /// The program is restarted between two searches once it holds about this much memory in states.
 const RETAINED_BYTES_MAX: usize = 256 << 20;
+
+/// A program has one reason each to restart a search.
+const RESTARTS_MAX: usize = 2;
+
+/// Why a check ended without a verdict.
+pub(super) enum Stop {
+    Error(BadCall),
+    /// A request exceeded the time limit, with the reason for the unknown verdict.
+    Timeout(String),
+    /// The search reached a limit.
+    Limit,
+    Restart(Restart),
+}
+
+impl From<NoResponse> for Stop {
+    fn from(failure: NoResponse) -> Self {
+        match failure {
+            NoResponse::Timeout(why) => Self::Timeout(why),
+            NoResponse::Error(why) => Self::Error(model_error(why)),
+        }
+    }
+}
 
 /// A running model.
 pub(super) struct Session {
     launch: Launch,
     process: Process,
     transitions: Transitions,
+    /// Whether a request timed out, so that the program must be started again.
+    is_interrupted: bool,
 }
 
 /// An error of the model that concerns no particular call.
@@ -39,34 +63,85 @@ impl Session {
             launch: launch.clone(),
             process: Process::start(launch).map_err(model_error)?,
             transitions: Transitions::default(),
+            is_interrupted: false,
         })
     }
 
     pub(super) fn check(&mut self, calls: &[Call], limits: &Options) -> Result<Verdict, BadCall> {
-        if !self.process.description.sequential {
-            return self.check_whole(calls, limits);
+        if self.is_interrupted {
+            *self = Self::start(&self.launch)?;
         }
-        let deadline = limits
-            .time_limit
-            .and_then(|limit| Instant::now().checked_add(limit));
-        let mut verdict = Verdict::Valid;
-        for part in self.partition(calls)? {
+        let deadline = (limits.time_limit).and_then(|limit| Instant::now().checked_add(limit));
+        let checked = match self.process.description.sequential {
+            true => self.check_parts(calls, limits, deadline),
+            false => self.check_whole(calls, deadline),
+        };
+        checked.or_else(|stop| match stop {
+            Stop::Error(error) => Err(error),
+            Stop::Timeout(why) => {
+                self.is_interrupted = true;
+                Ok(Verdict::Unknown(why))
+            }
+            Stop::Limit => Ok(Verdict::Unknown(
+                "the search reached its time or memory limit; raise --check-time-limit, lower --rate, or define `partition`"
+                    .to_owned(),
+            )),
+            Stop::Restart(_) => Err(model_error(self.process.error("it keeps restarting the search; send each `restart` once"))),
+        })
+    }
+
+    fn check_parts(
+        &mut self,
+        calls: &[Call],
+        limits: &Options,
+        deadline: Option<Instant>,
+    ) -> Result<Verdict, Stop> {
+        let mut result = Ok(Verdict::Valid);
+        for part in self.partition(calls, deadline)? {
             if self.transitions.bytes > RETAINED_BYTES_MAX {
-                *self = Self::start(&self.launch)?;
+                *self = Self::start(&self.launch).map_err(Stop::Error)?;
             }
-            match Search::new(&mut self.process, &mut self.transitions, calls, &part, deadline)?
-                .run(limits)?
-            {
-                Verdict::Valid => {}
-                unknown @ Verdict::Unknown(_) => verdict = unknown,
-                invalid @ Verdict::Invalid(_) => return Ok(invalid),
+            match self.search(calls, &part, limits, deadline) {
+                Ok(Verdict::Valid) => {}
+                undecided @ (Ok(Verdict::Unknown(_)) | Err(Stop::Limit)) => result = undecided,
+                Ok(Verdict::Invalid(mut found)) => {
+                    let keys = BTreeSet::from_iter(calls.iter().map(|call| &call.key)).len();
+                    if keys > 1 && !self.process.description.partitioned {
+                        found.reason += &format!(
+                            ". All {keys} keys share one state; if they are independent, define `partition(op)` \
+                             to return `op.key`"
+                        );
+                    }
+                    return Ok(Verdict::Invalid(found));
+                }
+                stop @ Err(_) => return stop,
             }
         }
-        Ok(verdict)
+        result
+    }
+
+    fn search(
+        &mut self,
+        calls: &[Call],
+        part: &[u32],
+        limits: &Options,
+        deadline: Option<Instant>,
+    ) -> Result<Verdict, Stop> {
+        let mut restarts = 0;
+        loop {
+            let search = Search::new(&mut self.process, &mut self.transitions, calls, part, deadline)?;
+            let (result, is_interrupted) = search.run(limits);
+            self.is_interrupted = is_interrupted;
+            match result {
+                Err(Stop::Restart(cause)) if restarts < RESTARTS_MAX => self.transitions.restart(cause),
+                result => return result,
+            }
+            restarts += 1;
+        }
     }
 
     /// The indices of the calls that may have taken effect, for each independent object.
-    fn partition(&mut self, calls: &[Call]) -> Result<Vec<Vec<u32>>, BadCall> {
+    fn partition(&mut self, calls: &[Call], deadline: Option<Instant>) -> Result<Vec<Vec<u32>>, Stop> {
         #[derive(Deserialize)]
         struct Keys {
             keys: Vec<String>,
@@ -74,26 +149,24 @@ impl Session {
         let possible = || (0..).zip(calls).filter(|(_, call)| call.outcome != Outcome::Fail);
         let mut keys = vec![String::new(); possible().count()];
         if self.process.description.partitioned {
-            let ops: Value = possible().map(|(_, call)| op(call)).collect();
-            let response = self
+            let ops: Value = possible().map(|(_, call)| op(call, true)).collect();
+            let response: Keys = self
                 .process
-                .ask::<Keys>("partition", &format!(",\"ops\":{ops}"), LONG_TIMEOUT);
-            if std::mem::replace(&mut keys, response.map_err(model_error)?.keys).len() != keys.len() {
-                return Err(model_error(
-                    self.process
-                        .error("`partition` must return one key for each operation"),
-                ));
+                .ask_until("partition", &format!(",\"ops\":{ops}"), deadline)?;
+            if std::mem::replace(&mut keys, response.keys).len() != keys.len() {
+                let problem = "`partition` must return one key for each operation";
+                return Err(Stop::Error(model_error(self.process.error(problem))));
             }
         }
         let mut parts: BTreeMap<_, Vec<u32>> = BTreeMap::new();
-        for ((index, call), key) in possible().zip(keys) {
-            parts.entry((&call.key, key)).or_default().push(index);
+        for ((index, _), key) in possible().zip(keys) {
+            parts.entry(key).or_default().push(index);
         }
         Ok(parts.into_values().collect())
     }
 
     /// Checks the history with the program's own function.
-    fn check_whole(&mut self, calls: &[Call], limits: &Options) -> Result<Verdict, BadCall> {
+    fn check_whole(&mut self, calls: &[Call], deadline: Option<Instant>) -> Result<Verdict, Stop> {
         #[derive(Deserialize)]
         #[serde(deny_unknown_fields)]
         struct Checked {
@@ -105,8 +178,8 @@ impl Session {
             ops: Vec<u32>,
         }
         let event = |call: &Call| {
-            let mut event = op(call);
-            (event["process"], event["start_ns"]) = (to_json(&call.process), call.invoked_ns.into());
+            let mut event = op(call, true);
+            event["start_ns"] = call.invoked_ns.into();
             event["end_ns"] = call.end_ns().into();
             event["outcome"] = match call.outcome {
                 Outcome::Ok => "ok",
@@ -117,11 +190,10 @@ impl Session {
             event
         };
         let history: Value = calls.iter().map(event).collect();
-        let timeout = limits.time_limit.unwrap_or_default().max(LONG_TIMEOUT);
-        let checked = self
-            .process
-            .ask::<Checked>("check", &format!(",\"history\":{history}"), timeout);
-        let Some(Found { reason, ops }) = checked.map_err(model_error)?.violation else {
+        let checked: Checked =
+            self.process
+                .ask_until("check", &format!(",\"history\":{history}"), deadline)?;
+        let Some(Found { reason, ops }) = checked.violation else {
             return Ok(Verdict::Valid);
         };
         match ops
@@ -134,17 +206,20 @@ impl Session {
                 culprit,
                 calls: ops,
             })),
-            None => Err(model_error(
+            None => Err(Stop::Error(model_error(
                 self.process
                     .error("a violation must list operations of the history"),
-            )),
+            ))),
         }
     }
 }
 
 /// A call as the program receives it. Only one that succeeded has a result.
-pub(super) fn op(call: &Call) -> Value {
+pub(super) fn op(call: &Call, with_process: bool) -> Value {
     let mut op = json!({"f": &*call.f, "value": to_json(&call.argument)});
+    if with_process {
+        op["process"] = to_json(&call.process);
+    }
     if let Some(key) = &call.key {
         op["key"] = to_json(key);
     }

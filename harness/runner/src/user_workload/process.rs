@@ -7,7 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::Child;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -16,12 +16,15 @@ use serde::de::DeserializeOwned;
 use splitbrain_clock::real;
 use splitbrain_systems::Task;
 
-/// The time limit of a request about one operation.
+/// The time limit of a request for an operation.
 pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time limit of the start, which loads the program's libraries, and of a request about a whole history.
-pub(super) const LONG_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time limit of the start, which loads the program's libraries.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a program that was interrupted may take to report its traceback.
-const TRACEBACK_TIMEOUT: Duration = Duration::from_secs(5);
+const TRACEBACK_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time until a deadline is rounded up to a multiple of this. The socket's timeout then rarely changes, and a quick
+/// request that began in time is not interrupted.
+const DEADLINE_GRAIN_MS: u128 = 250;
 const RESPONSE_BYTES_MAX: u64 = 64 << 20;
 const PROTOCOL: &str = "see docs/reference/protocol.md";
 
@@ -47,6 +50,14 @@ pub(super) struct Description {
     pub(super) sequential: bool,
     pub(super) partitioned: bool,
     pub(super) runnable: bool,
+    pub(super) stepwise_final: bool,
+}
+
+/// Why there is no response. Each has a message.
+pub(super) enum NoResponse {
+    /// The program was interrupted, and must not be used again.
+    Timeout(String),
+    Error(String),
 }
 
 pub(super) struct Process {
@@ -55,7 +66,7 @@ pub(super) struct Process {
     child: Child,
     /// A socket, because a pipe has no timeouts.
     channel: BufReader<UnixStream>,
-    timeout: Duration,
+    timeout: Option<Duration>,
     line: String,
 }
 
@@ -85,10 +96,10 @@ impl Process {
             description: Description::default(),
             child,
             channel: BufReader::new(channel),
-            timeout: Duration::ZERO,
+            timeout: None,
             line: String::new(),
         };
-        process.description = process.ask("describe", "", LONG_TIMEOUT)?;
+        process.description = process.ask("describe", "", START_TIMEOUT)?;
         Ok(process)
     }
 
@@ -104,44 +115,71 @@ impl Process {
         fields: &str,
         timeout: Duration,
     ) -> Result<T, String> {
+        self.exchange(kind, fields, Some(real(timeout)))
+            .map_err(|failure| match failure {
+                NoResponse::Timeout(traceback) => self.error(&format!(
+                    "`{kind}` did not return within {} s{traceback}",
+                    timeout.as_secs()
+                )),
+                NoResponse::Error(error) => error,
+            })
+    }
+
+    /// Sends a request that may take until the end of the check's time limit.
+    pub(super) fn ask_until<T: DeserializeOwned>(
+        &mut self,
+        kind: &str,
+        fields: &str,
+        deadline: Option<Instant>,
+    ) -> Result<T, NoResponse> {
+        let timeout = deadline.map(|deadline| {
+            let left_ms = deadline.saturating_duration_since(Instant::now()).as_millis();
+            Duration::from_millis(
+                (left_ms + DEADLINE_GRAIN_MS / 2).next_multiple_of(DEADLINE_GRAIN_MS) as u64,
+            )
+        });
+        self.exchange(kind, fields, timeout).map_err(|failure| match failure {
+            NoResponse::Timeout(traceback) => NoResponse::Timeout(format!(
+                "`{kind}` of {} did not return within the time limit; raise --check-time-limit{traceback}",
+                self.name
+            )),
+            error @ NoResponse::Error(_) => error,
+        })
+    }
+
+    /// The message of a timeout is only the traceback, if there is one.
+    fn exchange<T: DeserializeOwned>(
+        &mut self,
+        kind: &str,
+        fields: &str,
+        timeout: Option<Duration>,
+    ) -> Result<T, NoResponse> {
         let sent = self.set_timeout(timeout).and_then(|()| {
             let request = format!("{{\"type\":\"{kind}\"{fields}}}\n");
             self.channel.get_mut().write_all(request.as_bytes())
         });
-        match sent.and_then(|()| self.receive()) {
-            Ok(()) => {}
+        let problem = match sent.and_then(|()| self.receive()) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                let traceback = self
-                    .interrupt()
-                    .map(|text| format!("\n{text}"))
-                    .unwrap_or_default();
-                let problem = format!(
-                    "`{kind}` did not return within {} s{traceback}",
-                    timeout.as_secs()
-                );
-                return Err(self.error(&problem));
+                let traceback = self.interrupt().map(|text| format!("\n{text}"));
+                return Err(NoResponse::Timeout(traceback.unwrap_or_default()));
             }
-            Err(error) => {
-                return Err(self.error(&format!(
-                    "it did not respond to `{kind}` ({error}); see its standard error"
-                )));
-            }
-        }
-        if let Some(error) = self.reported_error() {
-            return Err(self.error(&format!("`{kind}` failed\n{error}")));
-        }
-        serde_json::from_str(&self.line).map_err(|error| {
-            let line = self.line.trim_end();
-            self.error(&format!(
-                "its response to `{kind}` is `{line:.200}`: {error}; {PROTOCOL}"
-            ))
-        })
+            Err(error) => format!("it did not respond to `{kind}` ({error}); see its standard error"),
+            Ok(()) => match (self.reported_error(), serde_json::from_str(&self.line)) {
+                (Some(error), _) => format!("`{kind}` failed\n{error}"),
+                (None, Ok(response)) => return Ok(response),
+                (None, Err(error)) => {
+                    let line = self.line.trim_end();
+                    format!("its response to `{kind}` is `{line:.200}`: {error}; {PROTOCOL}")
+                }
+            },
+        };
+        Err(NoResponse::Error(self.error(&problem)))
     }
 
-    fn set_timeout(&mut self, timeout: Duration) -> io::Result<()> {
+    fn set_timeout(&mut self, timeout: Option<Duration>) -> io::Result<()> {
         if std::mem::replace(&mut self.timeout, timeout) != timeout {
-            self.channel.get_ref().set_read_timeout(Some(real(timeout)))?;
-            self.channel.get_ref().set_write_timeout(Some(real(timeout)))?;
+            self.channel.get_ref().set_read_timeout(timeout)?;
+            self.channel.get_ref().set_write_timeout(timeout)?;
         }
         Ok(())
     }
@@ -175,7 +213,7 @@ impl Process {
     /// Interrupts a program that hangs. Returns its traceback, if it reports one.
     fn interrupt(&mut self) -> Option<String> {
         kill(Pid::from_raw(self.child.id().cast_signed()), Signal::SIGINT).ok()?;
-        self.set_timeout(TRACEBACK_TIMEOUT)
+        self.set_timeout(Some(real(TRACEBACK_TIMEOUT)))
             .and_then(|()| self.receive())
             .ok()?;
         self.reported_error()

@@ -10,15 +10,19 @@ use serde_json::Value;
 use splitbrain_checker::call::Call;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{BadCall, Model, ModelVerdict, TimedOp, check_model};
+use splitbrain_clock::real;
 
-use super::model::{model_error, op};
-use super::process::{Process, STEP_TIMEOUT};
+use super::model::{Stop, op};
+use super::process::{NoResponse, Process};
 use crate::workload::checker::Verdict;
 
 /// What a state or a transition costs in both processes, besides its text.
 const ENTRY_BYTES: usize = 200;
 /// How many copies of a state's text, or of its size in objects, the two processes hold.
 const STATE_COPIES: usize = 8;
+
+/// The explanation of a violation may take this long after the time limit.
+const EXPLANATION_TIME: Duration = Duration::from_secs(2);
 
 /// Texts, numbered in the order of their first occurrence.
 #[derive(Default)]
@@ -47,13 +51,31 @@ pub(super) struct Transitions {
     /// The states after an operation in a state.
     successors: HashMap<(u32, u32), Vec<u32>>,
     pub(super) bytes: usize,
+    /// Whether operations include their process. Without it, those of different processes share their transitions.
+    has_processes: bool,
 }
 
-/// Why a search ended without a verdict.
-enum Stop {
-    Error(BadCall),
-    Limit,
+/// Why the program's earlier responses no longer apply.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Restart {
+    /// It needs the process of each operation.
+    Process,
+    /// It identifies states differently.
+    States,
 }
+
+impl Transitions {
+    pub(super) fn restart(&mut self, cause: Restart) {
+        *self = Self {
+            has_processes: self.has_processes || cause == Restart::Process,
+            ..Self::default()
+        };
+    }
+}
+
+/// A state after an operation, the result that the operation then has, and whether that is the observed one.
+pub(super) type Successor = (u32, Value, bool);
 
 /// The search in the calls of one object. States and operations are numbers in [`Transitions`].
 pub(super) struct Search<'a> {
@@ -77,19 +99,24 @@ impl<'a> Search<'a> {
         history: &'a [Call],
         part: &[u32],
         deadline: Option<Instant>,
-    ) -> Result<Self, BadCall> {
+    ) -> Result<Self, Stop> {
         #[derive(Deserialize)]
         struct Initial {
             state: Value,
         }
-        let Initial { state } = process.ask("initial", "", STEP_TIMEOUT).map_err(model_error)?;
+        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            return Err(Stop::Limit);
+        }
+        let Initial { state } = process.ask_until("initial", "", deadline)?;
         let calls: Vec<(u32, &Call)> = part
             .iter()
             .map(|index| (*index, &history[*index as usize]))
             .collect();
         let (mut ops, mut about) = (Vec::new(), HashMap::new());
         for (position, (_, call)) in calls.iter().enumerate() {
-            let op = transitions.ops.number(&op(call).to_string());
+            let op = transitions
+                .ops
+                .number(&op(call, transitions.has_processes).to_string());
             about
                 .entry(op)
                 .or_insert((position, process.description.reads.contains(&*call.f)));
@@ -111,7 +138,8 @@ impl<'a> Search<'a> {
         })
     }
 
-    pub(super) fn run(mut self, limits: &Options) -> Result<Verdict, BadCall> {
+    /// Returns the result, and whether the program was interrupted.
+    pub(super) fn run(mut self, limits: &Options) -> (Result<Verdict, Stop>, bool) {
         self.bytes_max = limits.memory_limit_bytes;
         let limits = Options {
             time_limit: self
@@ -122,25 +150,29 @@ impl<'a> Search<'a> {
             ..limits.clone()
         };
         let verdict = check_model(&self, &self.ops, &limits);
-        let undecided = || {
-            let reason = "the search reached its time or memory limit; raise --check-time-limit, lower --rate, or define `partition`";
-            Verdict::Unknown(reason.to_owned())
-        };
-        let verdict = match (self.stop.take(), verdict) {
-            (Some(Stop::Error(error)), _) => return Err(error),
-            (Some(Stop::Limit), _) | (None, ModelVerdict::Unknown(_)) => undecided(),
-            (None, ModelVerdict::Linearizable(_)) => Verdict::Valid,
-            (None, ModelVerdict::Disagreement) => {
-                Verdict::Unknown("two algorithms disagree; please report this with the history".to_owned())
-            }
-            (None, ModelVerdict::NotLinearizable(stuck)) => {
-                (self.deadline, self.bytes_max) = (None, usize::MAX);
-                Verdict::Invalid(self.explain(&stuck))
+        let result = match verdict {
+            _ if self.stop.get_mut().is_some() => Err(Stop::Limit),
+            ModelVerdict::Unknown(_) => Err(Stop::Limit),
+            ModelVerdict::Linearizable(_) => Ok(Verdict::Valid),
+            ModelVerdict::Disagreement => Ok(Verdict::Unknown(
+                "two algorithms disagree; please report this with the history".to_owned(),
+            )),
+            ModelVerdict::NotLinearizable(mut stuck) => {
+                let earliest = Instant::now() + real(EXPLANATION_TIME);
+                (self.deadline, self.bytes_max) = (self.deadline.map(|it| it.max(earliest)), usize::MAX);
+                let mut found = self.explain(&stuck);
+                if self.stop.get_mut().is_some() {
+                    // The explanation rests on transitions that the program did not provide.
+                    stuck.dead.clear();
+                    found = self.explain(&stuck);
+                }
+                Ok(Verdict::Invalid(found))
             }
         };
         match self.stop.take() {
-            Some(Stop::Error(error)) => Err(error),
-            _ => Ok(verdict),
+            Some(Stop::Timeout(_)) if result.is_ok() => (result, true),
+            None | Some(Stop::Limit) => (result, false),
+            Some(stop) => (Err(stop), false),
         }
     }
 
@@ -150,53 +182,70 @@ impl<'a> Search<'a> {
         serde_json::from_str(&text).unwrap_or_else(|_| text.to_string())
     }
 
-    /// Each state that an operation may lead to, with the result that it then has.
-    pub(super) fn outcomes(&self, state: u32, op: u32) -> Vec<(u32, Value)> {
-        #[derive(Deserialize)]
-        struct Stepped {
-            outcomes: Vec<(Value, Value)>,
-        }
-        let (mut program, mut stop) = (self.program.borrow_mut(), self.stop.borrow_mut());
-        let (process, known) = &mut *program;
-        if known.bytes > self.bytes_max || self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            stop.get_or_insert(Stop::Limit);
-        }
+    /// The possible outcomes of an operation. There are none once the search has stopped.
+    pub(super) fn outcomes(&self, state: u32, op: u32) -> Vec<Successor> {
+        let mut stop = self.stop.borrow_mut();
         if stop.is_some() {
             return Vec::new();
         }
-        let (position, is_read) = self.about[&op];
+        self.ask_step(state, op)
+            .map_err(|why| *stop = Some(why))
+            .unwrap_or_default()
+    }
+
+    fn ask_step(&self, state: u32, number: u32) -> Result<Vec<Successor>, Stop> {
+        #[derive(Deserialize)]
+        struct Stepped {
+            outcomes: Option<Vec<(Value, Value)>>,
+            #[serde(default)]
+            matches: Vec<bool>,
+            restart: Option<Restart>,
+        }
+        let (process, known) = &mut *self.program.borrow_mut();
+        if known.bytes > self.bytes_max || self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            return Err(Stop::Limit);
+        }
+        let (position, is_read) = self.about[&number];
         let (index, call) = self.calls[position];
-        let fields = format!(
-            ",\"state\":{},\"op\":{}",
-            known.states.texts[state as usize], known.ops.texts[op as usize]
-        );
-        let outcomes = process
-            .ask::<Stepped>("step", &fields, STEP_TIMEOUT)
-            .and_then(|stepped| {
-                let mut outcomes = Vec::new();
-                for (next, result) in stepped.outcomes {
-                    let (text, count) = (next.to_string(), known.states.texts.len());
-                    let next = known.states.number(&text);
-                    known.bytes +=
-                        ENTRY_BYTES + (known.states.texts.len() - count) * STATE_COPIES * text.len();
-                    if is_read && next != state {
-                        return Err(process.error(&format!(
-                            "`{}` changed the state; remove it from the reads",
-                            call.f
-                        )));
-                    }
-                    outcomes.push((next, result));
-                }
-                Ok(outcomes)
-            });
-        outcomes.unwrap_or_else(|why| {
-            *stop = Some(Stop::Error(BadCall {
+        let error = |why| {
+            Stop::Error(BadCall {
                 call: index,
                 event: call.events.0,
                 why,
-            }));
-            Vec::new()
-        })
+            })
+        };
+        let fields = format!(
+            ",\"state\":{},\"op\":{}",
+            known.states.texts[state as usize], known.ops.texts[number as usize]
+        );
+        let stepped: Stepped = match process.ask_until("step", &fields, self.deadline) {
+            Err(NoResponse::Error(why)) => return Err(error(why)),
+            response => response?,
+        };
+        let outcomes = match (stepped.restart, stepped.outcomes) {
+            (Some(cause), _) => return Err(Stop::Restart(cause)),
+            (None, Some(outcomes)) => outcomes,
+            (None, None) => {
+                return Err(error(
+                    process.error("its response to `step` must have `outcomes`"),
+                ));
+            }
+        };
+        let (mut successors, mut matches) = (Vec::new(), stepped.matches.into_iter());
+        for (next, result) in outcomes {
+            let (text, count) = (next.to_string(), known.states.texts.len());
+            let next = known.states.number(&text);
+            known.bytes += ENTRY_BYTES + (known.states.texts.len() - count) * STATE_COPIES * text.len();
+            if is_read && next != state {
+                let problem = format!("`{}` changed the state; remove it from the reads", call.f);
+                return Err(error(process.error(&problem)));
+            }
+            let is_observed = matches.next().unwrap_or_else(|| {
+                (op(call, false).get("result")).is_none_or(|observed| is_same(&result, observed))
+            });
+            successors.push((next, result, is_observed));
+        }
+        Ok(successors)
     }
 }
 
@@ -212,13 +261,10 @@ impl Model for Search<'_> {
         if let Some(successors) = self.program.borrow().1.successors.get(&(*state, *number)) {
             return successors.clone();
         }
-        let call = op(self.calls[self.about[number].0].1);
-        let mut outcomes = self.outcomes(*state, *number);
-        outcomes.retain(|(_, result)| {
-            call.get("result")
-                .is_none_or(|observed| is_same(result, observed))
-        });
-        let mut successors: Vec<u32> = outcomes.into_iter().map(|(state, _)| state).collect();
+        let outcomes = self.outcomes(*state, *number).into_iter();
+        let mut successors: Vec<u32> = outcomes
+            .filter_map(|(state, _, is_observed)| is_observed.then_some(state))
+            .collect();
         successors.sort_unstable();
         successors.dedup();
         if self.stop.borrow().is_none() {

@@ -88,7 +88,7 @@ def step(state, op):
 fn an_error_of_the_model_has_a_traceback_and_no_verdict() {
     let cases = [
         ("raise KeyError('lost')", "KeyError"),
-        ("__import__('time').sleep(600)", "did not return"),
+        ("return state, op.start_ns", "available only in"),
         ("state.append(1); return state, None", "modified its arguments"),
         ("return state, __import__('random').random()", "not deterministic"),
     ];
@@ -104,6 +104,145 @@ fn an_error_of_the_model_has_a_traceback_and_no_verdict() {
         assert_contains(&output, &[expected, "Traceback", "model.py\", line", "in step"]);
         assert!(!output.contains("valid"), "{output}");
     });
+}
+
+/// Successful operations in sequence, each as `process f key argument result`.
+fn sequence(ops: &[(u8, &str, u8, &str, &str)]) -> String {
+    let op = |(process, f, key, argument, result): &(u8, &str, u8, &str, &str)| {
+        let common = format!(":process {process} :f :{f} :key {key}");
+        format!("{{{common} :type :invoke :value {argument}}}\n{{{common} :type :ok :value {result}}}\n")
+    };
+    ops.iter().map(op).collect()
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn a_model_means_what_its_author_wrote() {
+    let workspace = Workspace::new();
+    // The body of `step`, and a correct and a wrong result of the second operation.
+    for (body, first, correct, wrong) in [
+        ("return state, op.process", "0", "1", "0"),
+        ("return state, tuple(op)[5]", "0", "1", "0"),
+        ("return state + 1, state", "0", "1", "0"),
+        ("if op.key: return state, 7\n    yield state, 0", "0", "7", "0"),
+        (
+            "return state, {(1, 2), 9, 10**19}",
+            "[9 [1 2] 10000000000000000000]",
+            "#{10000000000000000000 9 [1 2]}",
+            "[9 9 [1 2]]",
+        ),
+        (
+            "return state, {1: op.outcome == 'ok'}",
+            "{1 true}",
+            "{1 1}",
+            "{1 false}",
+        ),
+    ] {
+        workspace.write(
+            "model.py",
+            &format!("def initial(): return 0\ndef step(state, op):\n    {body}\n"),
+        );
+        for (second, code) in [(correct, 0), (wrong, 1)] {
+            workspace.write(
+                "history.edn",
+                &sequence(&[(0, "f", 0, "nil", first), (1, "f", 1, "nil", second)]),
+            );
+            workspace.expect("check --model model.py history.edn", code);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn equal_dictionaries_are_one_state_unless_the_model_uses_their_order() {
+    let workspace = Workspace::new();
+    let mut history = String::new();
+    for round in 0..30 {
+        for kind in ["invoke", "ok"] {
+            let event = |process| {
+                format!(
+                    "{{:process {process} :type :{kind} :f :add :value {}}}\n",
+                    2 * round + process
+                )
+            };
+            history += &(event(0) + &event(1));
+        }
+    }
+    let check = |history: &str, read: &str, result: &str, code| {
+        let step = format!("(state, {read}) if op.f == 'read' else ({{**state, op.value: 1}}, op.value)");
+        workspace.write(
+            "model.py",
+            &format!("def initial(): return {{}}\ndef step(state, op): return {step}\n"),
+        );
+        let read = format!(
+            "{{:process 0 :type :invoke :f :read}}\n{{:process 0 :type :ok :f :read :value {result}}}\n"
+        );
+        workspace.write("history.edn", &(history.to_owned() + &read));
+        workspace.expect("check --model model.py history.edn", code);
+    };
+    check(&history, "len(state)", "59", 1);
+    let first_round: String = history.split_inclusive('\n').take(4).collect();
+    for (order, code) in [("[0 1]", 0), ("[1 0]", 0), ("[1]", 1)] {
+        check(&first_round, "list(state)", order, code);
+    }
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn a_model_that_exceeds_the_time_limit_gives_no_verdict() {
+    let workspace = Workspace::new();
+    workspace.write("history.edn", &counter_history(1));
+    for function in [
+        "def check(history)",
+        "def initial(): return 0\ndef step(state, op)",
+    ] {
+        workspace.write("model.py", &format!("import time\n{function}: time.sleep(600)\n"));
+        workspace.expect("check --model model.py --check-time-limit 1s history.edn", 3);
+    }
+}
+
+/// A queue in a directory, which `final` drains. With `LOSES`, it drops every job that is divisible by three.
+const DRAINED_QUEUE: &str = r#"
+import os
+from splitbrain import Violation
+READS = {"size"}
+def generate(random): return random.choice([("put", random.getrandbits(40)), ("size", None)])
+def final():
+    while (yield "take", None) is not None: pass
+def check(history):
+    taken = {op.result for op in history if op.f == "take"}
+    lost = [op for op in history if op.f == "put" and op.outcome == "ok" and op.value not in taken]
+    return Violation("jobs are lost", lost) if lost else None
+class Client:
+    def __init__(self, node):
+        os.makedirs(os.environ["DATA"], exist_ok=True)
+        os.chdir(os.environ["DATA"])
+    def invoke(self, op):
+        if op.f == "put" and not (LOSES and op.value % 3 == 0): open(str(op.value), "w").close()
+        for job in os.listdir() if op.f == "take" else []:
+            try: os.remove(job)
+            except FileNotFoundError: continue
+            return int(job)
+"#;
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn final_operations_receive_their_results() {
+    let workspace = Workspace::new();
+    let system = r#"
+        name = "queue"
+        workload = "jobs.py"
+        nodes = 1
+        clients = 2
+        rate = 50
+        op-timeout = "3s"
+        env.DATA = "{{ tmp }}/jobs"
+        process = [{ command = ["sleep", "600"] }]"#;
+    workspace.write("system.toml", system);
+    for (loses, code) in [("False", 0), ("True", 1)] {
+        workspace.write("jobs.py", &format!("LOSES = {loses}{DRAINED_QUEUE}"));
+        workspace.expect("run system.toml --time-limit 4s --seed 1", code);
+    }
 }
 
 #[test]
