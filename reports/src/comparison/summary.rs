@@ -130,7 +130,7 @@ fn sentences(comparison: &DetailedComparison, modes: &[Mode<'_>]) -> Vec<Sentenc
     say(
         "Undecided:",
         &unsure,
-        "  The tables of the report give the reasons.",
+        " The tables of the report give the reasons.",
     );
     if !comparison.tells_staleness() {
         let all = kept(|_| true);
