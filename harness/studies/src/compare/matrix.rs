@@ -72,8 +72,13 @@ pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
         .flat_map(|it| &it.cells)
         .filter(|cell| word(cell) == OTHER);
     let others = Vec::from_iter(BTreeSet::from_iter(others.map(Cell::anomaly_in_words))).join(", ");
-    let explain =
-        |entry: &(&str, &str)| format!("{}: {}", entry.0, if *entry == OTHER { &others } else { entry.1 });
+    let explain = |entry: &(&str, &str)| {
+        format!(
+            "{}:\u{a0}{}",
+            entry.0,
+            if *entry == OTHER { &others } else { entry.1 }
+        )
+    };
     let legend = Vec::from_iter(legend.map(explain));
     let legend = legend.join("; ");
     format!("\n{}{}\n", table.render(width), wrap(&legend, width))

@@ -177,7 +177,7 @@ impl Finished<'_> {
             cell,
             held: (!is_assumption_broken).then_some(held),
             // An anomaly does not replace a measurement.
-            is_missed: !is_tested && matches!(self.scenario, Scenario::ReadCost | Scenario::LongPartition),
+            is_missed: !is_tested && self.scenario.is_measurement(),
         }
     }
 

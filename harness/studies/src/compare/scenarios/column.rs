@@ -4,12 +4,13 @@ use splitbrain_reports::comparison::{Outcome, Run};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 use splitbrain_runner::history::read_nemesis;
 
+use super::Job;
 use super::cells::{Finished, Observation};
 use super::definition::Scenario;
-use super::plan::{Group, Subject};
+use super::plan::Group;
 use crate::check::RunHistory;
 use crate::compare::child_run::ChildRun;
-use crate::compare::plan::PlannedRun;
+
 use crate::executor::Stored;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -27,7 +28,7 @@ pub(in crate::compare) struct Column {
     with_gaps: Vec<Run>,
     /// Whether a signal kept one of its runs from starting.
     pub(in crate::compare) is_interrupted: bool,
-    /// How many of its runs overloaded the host.
+    /// How many of its runs have unreliable timings, because they overloaded the host.
     pub(in crate::compare) overloaded: usize,
 }
 
@@ -89,23 +90,19 @@ impl Column {
     }
 
     /// Whether another run may test a read mode of the group that is not tested yet.
-    pub(super) fn needs_repetition(&self, label: &str, group: &Group) -> bool {
-        group
+    pub(super) fn needs_repetition(&self, job: &Job<'_>) -> bool {
+        let label = &job.subject.entrant.label();
+        job.group
             .iter()
             .any(|mode| self.observation(label, mode.name).is_some_and(|it| it.is_missed))
     }
 
-    pub(super) fn add(
-        &mut self,
-        subject: &Subject<'_>,
-        (planned, group): (&PlannedRun, &Group),
-        child: &ChildRun,
-        directory: &ComparisonFolder,
-    ) {
+    pub(super) fn add(&mut self, job: &Job<'_>, child: &ChildRun, directory: &ComparisonFolder) {
+        let (subject, planned, group) = (job.subject, &job.run, &job.group);
         let label = subject.entrant.label();
         let mut run = child.summary(&label, &planned.test, directory);
         let stored = child.stored.as_ref().zip(run.report.as_deref());
-        match stored.map(|(stored, report)| self.observe(subject, (planned, group), stored, report)) {
+        match stored.map(|(stored, report)| self.observe(job, stored, report)) {
             Some(Ok(observations)) => observations.into_iter().for_each(|it| self.record(it)),
             Some(Err(failure)) if run.verdict < RunVerdict::HarnessError => {
                 (run.verdict, run.reason) = (RunVerdict::HarnessError, failure.to_string());
@@ -119,7 +116,9 @@ impl Column {
             output::note(&format!("  {}", run.reason));
         }
         let results = child.stored.as_ref().map(|it| &it.results);
-        self.overloaded += usize::from(results.is_some_and(|it| it.overloaded));
+        // The other scenarios report no times, and check their own conditions.
+        self.overloaded +=
+            usize::from(self.scenario == Scenario::LongPartition && results.is_some_and(|it| it.overloaded));
         let has_only_gaps =
             run.verdict == RunVerdict::Unknown && results.is_some_and(|it| it.assessment.findings.is_empty());
         if run.verdict == RunVerdict::Pass {
@@ -133,13 +132,8 @@ impl Column {
         self.runs.push(run);
     }
 
-    fn observe(
-        &self,
-        subject: &Subject<'_>,
-        (planned, group): (&PlannedRun, &Group),
-        stored: &Stored,
-        report: &str,
-    ) -> Result<Vec<Observation>> {
+    fn observe(&self, job: &Job<'_>, stored: &Stored, report: &str) -> Result<Vec<Observation>> {
+        let (subject, planned, group) = (job.subject, &job.run, &job.group);
         let directory = RunFolder::open(&stored.directory)?;
         let read = RunHistory::read(&planned.test, &directory.history());
         let finished = Finished {

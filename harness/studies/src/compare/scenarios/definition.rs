@@ -129,6 +129,10 @@ impl Scenario {
         matches!(self, Self::IdleLeader | Self::PausedLeader | Self::StalledClock)
     }
 
+    pub(super) fn is_measurement(self) -> bool {
+        matches!(self, Self::LongPartition | Self::ReadCost)
+    }
+
     /// What it needs of the host.
     pub(super) fn needs(self) -> &'static [Facility] {
         match self {

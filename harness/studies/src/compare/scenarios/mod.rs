@@ -15,7 +15,7 @@ pub(super) use column::Column;
 pub use definition::Scenario;
 pub(super) use plan::Subject;
 
-use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fs;
 use std::num::NonZeroUsize;
 
@@ -37,8 +37,14 @@ const JOBS_MAX: usize = 8;
 /// How often a scenario is run at most, until its condition has arisen for every read mode.
 const ATTEMPTS: usize = 3;
 
-/// The index of a column, and the read modes that one run tests in it.
-type Position = (usize, Group);
+/// One run of a scenario.
+struct Job<'a> {
+    subject: &'a Subject<'a>,
+    /// The index of its column.
+    column: usize,
+    group: Group,
+    run: PlannedRun,
+}
 
 pub(super) struct Selection {
     /// The selected scenarios, each with the reason if this host cannot run it.
@@ -97,11 +103,18 @@ impl Selection {
         assessments: &mut Assessments,
     ) -> Result<Vec<Column>> {
         let mut columns = Vec::from_iter(self.scenarios.iter().map(|(it, _)| Column::new(*it)));
+        // Measurements must not compete with the faster runs for the CPU, and real servers need more of it.
+        let mut batches = BTreeMap::<_, Vec<Job<'_>>>::new();
         for subject in subjects.iter().filter(|_| !self.scenarios.is_empty()) {
-            let label = subject.entrant.label();
-            let mut pending = self.plan(subject, directory, &mut columns)?;
-            // The longest runs start first.
-            pending.sort_by_key(|(_, (position, _))| Reverse(*position));
+            for job in self.plan(subject, directory, &mut columns)? {
+                let key = (
+                    !columns[job.column].scenario.is_measurement(),
+                    concurrency(subject),
+                );
+                batches.entry(key).or_default().push(job);
+            }
+        }
+        for ((_, concurrency), mut pending) in batches {
             for attempt in 0..ATTEMPTS {
                 if !pending.is_empty() && executor.interrupted().is_none() {
                     let count = output::plural(pending.len() as u64, "run");
@@ -110,41 +123,43 @@ impl Selection {
                     } else {
                         ""
                     };
-                    output::note(&format!("scenarios of {label}: {count}{again}"));
+                    output::note(&format!("scenarios: {count}{again}"));
                 }
                 let commands: Result<_> = pending
                     .iter()
-                    .map(|(run, _)| run.command(&directory.runs()))
+                    .map(|job| job.run.command(&directory.runs()))
                     .collect();
-                let mut finished = executor.run_all(commands?, jobs(subject)).into_iter();
-                for (run, (position, group)) in &pending {
+                let mut finished = executor.run_all(commands?, concurrency).into_iter();
+                for job in &pending {
                     let was_prevented =
                         |child: &executor::Finished| child.was_interrupted && child.stored().is_none();
                     let child = finished
                         .next()
                         .filter(|it| !it.as_ref().is_ok_and(was_prevented))
-                        .map(|it| ChildRun::from(it).repeat_if_stalled(run, executor, &directory.runs()));
-                    let column = &mut columns[*position];
+                        .map(|it| {
+                            ChildRun::from(it).repeat_if_stalled(&job.run, executor, &directory.runs())
+                        });
+                    let (column, label) = (&mut columns[job.column], job.subject.entrant.label());
                     column.is_interrupted |= child.is_none();
                     child.iter().for_each(|child| child.add_to(assessments, &label));
                     match child {
-                        Some(child) => column.add(subject, (run, group), &child, directory),
-                        None => column.skip(&label, group, "the comparison was interrupted"),
+                        Some(child) => column.add(job, &child, directory),
+                        None => column.skip(&label, &job.group, "the comparison was interrupted"),
                     }
                 }
-                pending.retain(|(_, (position, group))| columns[*position].needs_repetition(&label, group));
+                pending.retain(|job| columns[job.column].needs_repetition(job));
             }
         }
         Ok(columns)
     }
 
-    /// The runs of a subject, each with its position in the matrix. What cannot run is recorded in `columns`.
-    fn plan(
+    /// The runs of a subject. What cannot run is recorded in `columns`.
+    fn plan<'a>(
         &self,
-        subject: &Subject<'_>,
+        subject: &'a Subject<'a>,
         directory: &ComparisonFolder,
         columns: &mut [Column],
-    ) -> Result<Vec<(PlannedRun, Position)>> {
+    ) -> Result<Vec<Job<'a>>> {
         let schedules = directory.path().join("scenarios");
         fs::create_dir_all(&schedules).map_err(|error| Failure::not_writable(&schedules, &error))?;
         let mut runs = Vec::new();
@@ -158,7 +173,12 @@ impl Selection {
                     None => subject.run(*scenario, &group, &schedules, self.has_fuse),
                 };
                 match run {
-                    Ok(run) => runs.push((run, (position, group))),
+                    Ok(run) => runs.push(Job {
+                        subject,
+                        column: position,
+                        group,
+                        run,
+                    }),
                     Err(Failure::Usage(reason)) => {
                         columns[position].skip(&subject.entrant.label(), &group, &reason);
                     }
@@ -216,8 +236,8 @@ pub(super) fn matrix(
         .collect()
 }
 
-/// How many clusters run at a time. Bundled nodes are almost idle at these rates, but a real server may need a core to start.
-fn jobs(subject: &Subject<'_>) -> usize {
+/// How many clusters run at a time. Bundled nodes need about half a core at these rates, but a real server may need a core to start.
+fn concurrency(subject: &Subject<'_>) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let jobs = if subject.entrant.system.is_bundled() {
         2 * cores

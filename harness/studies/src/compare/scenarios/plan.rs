@@ -150,7 +150,12 @@ impl Subject<'_> {
         let (system, test) = (self.entrant.system, &self.base.test);
         let (voters, on_observers) = (test.layout().voters, group[0].asked == Asked::Observers);
         let properties = system.properties();
-        let rate = (RATE_PER_MODE * group.len() as f64).clamp(RATE_MIN, RATE_MAX);
+        let rate_max = if scenario.is_measurement() {
+            RATE_MIN
+        } else {
+            RATE_MAX
+        };
+        let rate = (RATE_PER_MODE * group.len() as f64).clamp(RATE_MIN, rate_max);
         let rate = rate.min(properties.rate_max).min(test.rate.unwrap_or(f64::MAX));
         let schedule = scenario.schedule(&self.script(on_observers, rate)?);
         let name = format!(
