@@ -11,7 +11,7 @@ use splitbrain_reports::read_cost::{ReadCost, Role};
 use tokio::time::{self, Instant};
 
 use super::Client;
-use crate::cluster::host_load::{CPU_WAIT_MAX, CpuWait};
+
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
 use crate::config::test_file::Test;
@@ -19,7 +19,7 @@ use crate::workload::Request;
 use crate::workload::ops::Op;
 
 /// The delays between the nodes. They are far above the noise of a host, and far below usual election timeouts. A read
-/// that waits for a timer is unlikely to fit both.
+/// that waits for a timer or a CPU is unlikely to fit both.
 const DELAYS: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(30)];
 /// The number of reads without a delay, and with each.
 const READS: u32 = 50;
@@ -35,7 +35,7 @@ const IDLE: Duration = Duration::from_secs(1);
 /// Less than one message and its acknowledgement per read is the noise of the heartbeats.
 const BYTES_MIN: f64 = 100.0;
 /// How far a measured number of one-way delays may be from a whole number.
-const HOPS_ERROR_MAX: f64 = 0.3;
+const HOPS_ERROR_MAX: f64 = 0.2;
 
 /// The bytes between the nodes, and the syncs of all disks.
 type Counters = [u64; 2];
@@ -121,7 +121,7 @@ impl Probe<'_> {
         }
         // The delayed packets of the previous measurement must not count.
         time::sleep(2 * DELAYS[1]).await;
-        let (placement, cpu_wait) = ((self.view.leaders(), client.session.server()), CpuWait::begin());
+        let placement = (self.view.leaders(), client.session.server());
         let (mut times, start, before) = (Vec::new(), Instant::now(), self.counters());
         for _ in 0..READS {
             let Some(time) = self.read(client).await? else {
@@ -150,10 +150,7 @@ impl Probe<'_> {
                     .flatten(),
             );
         }
-        let is_overloaded = cpu_wait
-            .and_then(CpuWait::share)
-            .is_some_and(|it| it > CPU_WAIT_MAX);
-        if is_overloaded || placement != (self.view.leaders(), client.session.server()) {
+        if placement != (self.view.leaders(), client.session.server()) {
             return Ok(Some(cost));
         }
         cost.bytes = Some(if bytes < BYTES_MIN {
