@@ -62,6 +62,8 @@ pub fn create_night(
     if path.join(SETUP).exists() {
         return CampaignFolder::plan(path, plan);
     }
+    // The database is usually in the parent, which may not exist yet.
+    fs::create_dir_all(path).map_err(|error| Failure::not_writable(path, &error))?;
     // If this fails, no plan may remain that would run without the known bugs.
     let ledger = database.map(|it| Nights::create(it)?.ledger_before(&header.campaign, &header.night));
     let setup = Setup {
