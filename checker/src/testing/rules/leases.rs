@@ -47,7 +47,7 @@ fn a_lock_guards_a_register_as_its_definition_says() {
     let mut broken = 0;
     for seed in 0..cases(4_000) {
         let mut choices = Choices::new(seed + (7 << 52));
-        let (spoiled, mut token, mut written) = ([0, 10][choices.below(2) as usize], 0, 0);
+        let (spoiled, mut token, mut written) = ([0, 20][choices.below(2) as usize], 0, 0);
         let mut calls = simulate(
             &mut choices,
             10,
