@@ -76,7 +76,10 @@ fn in_a_minority(modes: &[&Mode<'_>]) -> Vec<Sentence> {
         )
     };
     [
-        ("Bounded staleness:", stale(|it| matches!(it, Minority::Never | Minority::Stops(_)))),
+        (
+            "Bounded staleness:",
+            stale(|it| matches!(it, Minority::Never | Minority::Stops(_))),
+        ),
         ("Unbounded staleness:", stale(|it| it == Minority::Unbounded)),
     ]
     .into_iter()
