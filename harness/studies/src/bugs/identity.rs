@@ -48,7 +48,13 @@ impl Identity {
 
     /// Whether an occurrence on this build is this bug.
     pub(crate) fn explains(&self, found: &Occurrence, build: &Build) -> bool {
-        self.has_cause(found, build) && self.has_symptom(found, build)
+        (self.has_cause(found, build) || self.loses_faults(found, build)) && self.has_symptom(found, build)
+    }
+
+    /// Whether an occurrence of its symptom shows that it needs no fault after all, and that faults only make it more
+    /// frequent. On a later build, that may be another bug.
+    pub(crate) fn loses_faults(&self, found: &Occurrence, build: &Build) -> bool {
+        !self.faults.is_empty() && found.preceding.is_empty() && is_same(build, &self.first_bad_build)
     }
 
     /// The same for an occurrence on its first build, without relying on a shared suspect or another anomaly.
@@ -67,7 +73,9 @@ impl Identity {
 
     /// The same as [`Self::explains`] for an occurrence that shrinking has shown to need these faults.
     pub(crate) fn explains_shrunk(&self, found: &Occurrence, needs: &Faults, build: &Build) -> bool {
-        (self.faults == *needs || !self.is_shrunk && self.has_cause(found, build))
+        (self.faults == *needs
+            || !self.is_shrunk && self.has_cause(found, build)
+            || self.loses_faults(found, build))
             && self.has_symptom(found, build)
     }
 
@@ -120,6 +128,9 @@ impl Identity {
         }
         if let Some(location) = &found.location {
             self.location = Some((location.clone(), build.clone()));
+        }
+        if self.loses_faults(found, build) {
+            (self.faults, self.is_shrunk) = (Faults::new(), true);
         }
         if let Some(needs) = needs {
             (self.faults, self.is_shrunk) = (needs.clone(), true);
@@ -222,7 +233,7 @@ mod tests {
         };
         assert_eq!(
             [0, 1, 3].map(explained),
-            [vec![0, 1, 2, 3], vec![1, 3], vec![1, 2, 3]]
+            [vec![0, 1, 2, 3], vec![0, 1, 3], vec![0, 1, 2, 3]]
         );
     }
 

@@ -246,6 +246,8 @@ impl Ledger {
         });
         let bug = &mut self.bugs[at];
         bug.confirm(&build, context.name);
+        // A fix must then also be shown with a test that has no faults.
+        bug.is_investigated &= !bug.identity.loses_faults(seen.occurrence, &build);
         if bug.needs_investigation() {
             keep_evidence(bug, context.name, seen);
         }

@@ -60,7 +60,12 @@ impl Story {
         night.records[place] = Some(synthetic::record(&night.plan, unit, RunVerdict::Violation, "a"));
         night.records[place].as_mut().unwrap().verdict = symptom.verdict();
         if !events.is_empty() {
-            let preceding = unit.nemesis.iter().cloned().collect();
+            let preceding = unit
+                .nemesis
+                .iter()
+                .filter(|_| !suspects.is_empty())
+                .cloned()
+                .collect();
             let occurrence = Occurrence::new(symptom.clone(), "a summary", preceding, faults(suspects));
             events.push(Event::Found(Found {
                 system: unit.subject(),
@@ -489,4 +494,19 @@ fn a_test_loses_only_the_faults_of_its_bugs() {
             .iter()
             .all(|it| test.without(&faults(it)).is_none())
     );
+}
+
+#[test]
+fn a_bug_that_its_first_build_also_shows_without_faults_stays_one_entry() {
+    let mut story = with_loss(4, 4);
+    story
+        .on("bad")
+        .fail(1, &Symptom::Updates, "")
+        .expect(&[State::Open], Exit::Pass);
+    let bug = story.ledger_of(3).bugs.remove(0);
+    assert!(bug.identity.faults.is_empty() && bug.needs_investigation());
+    with_loss(4, 4)
+        .on("next")
+        .fail(1, &Symptom::Updates, "")
+        .expect(&[State::Open, State::New], Exit::Violation);
 }
