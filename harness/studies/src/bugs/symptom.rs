@@ -106,7 +106,7 @@ impl Symptom {
     }
 
     /// The read mode and the claim of reads that miss writes.
-    pub(super) fn reads(&self) -> Option<(&str, &str)> {
+    pub(crate) fn reads(&self) -> Option<(&str, &str)> {
         match self {
             Self::StaleReads { subject, rule } | Self::MissedWrites { subject, rule } => {
                 Some((subject, rule))

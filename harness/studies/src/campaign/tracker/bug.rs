@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::build::Build;
 
+use super::read_modes::ReadModes;
 use super::reproducer::Reproducer;
 use crate::bugs::{Faults, Identity, Occurrence, Replay};
 use crate::campaign::plan::sha256;
@@ -76,6 +77,8 @@ pub(crate) struct Bug {
 
     /// The tests in which it occurred.
     pub(super) tests: BTreeSet<String>,
+    #[serde(default)]
+    pub(super) read_modes: ReadModes,
 
     bad_builds: Vec<Build>,
     clean_replays: Vec<CleanReplay>,
@@ -92,7 +95,8 @@ pub(crate) struct Activity {
     pub(crate) runs: u64,
     /// The units among them.
     pub(crate) units: BTreeSet<String>,
-    /// The tests that passed on the previous build, and now show it for the first time.
+    /// The tests that passed on the previous build and now show it for the first time, and the read modes to which it has
+    /// returned.
     pub(crate) newly_failing: BTreeSet<String>,
     /// The reproducer and the outcome of each replay.
     pub(crate) replays: Vec<(String, Replay)>,
@@ -136,6 +140,7 @@ impl Bug {
             is_investigated: false,
 
             tests: BTreeSet::new(),
+            read_modes: ReadModes::default(),
 
             bad_builds: Vec::new(),
             clean_replays: Vec::new(),
@@ -181,6 +186,14 @@ impl Bug {
             self.bad_builds.push(build.clone());
         }
         (self.quiet_nights, self.tonight.is_build_bad) = (0, true);
+    }
+
+    /// Records that an open bug shows in a test that passed on the previous build.
+    pub(super) fn spread_to(&mut self, test: String, night: &str) {
+        if self.state == State::Open {
+            self.tonight.newly_failing.insert(test);
+            night.clone_into(&mut self.changed);
+        }
     }
 
     /// Records a replay. A failure has been [confirmed](Self::confirm) before.

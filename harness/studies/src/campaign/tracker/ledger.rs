@@ -37,6 +37,8 @@ pub(crate) struct Ledger {
 
 /// An occurrence, with its run and its investigation.
 struct Observation<'a> {
+    /// The position of its run among those of the nightly run.
+    run: usize,
     found: &'a Found,
     occurrence: &'a Occurrence,
     investigation: Option<&'a Investigated>,
@@ -156,7 +158,7 @@ impl Ledger {
             .filter_map(|(unit, record)| legacy::found(unit, record))
             .collect();
         let mut all = Vec::new();
-        for found in runs.into_iter().chain(&others) {
+        for (run, found) in runs.into_iter().chain(&others).enumerate() {
             for occurrence in &found.occurrences {
                 let is_of = |it: &&&Investigated| {
                     Some(&it.run) == found.run.as_ref()
@@ -165,6 +167,7 @@ impl Ledger {
                 };
                 let investigation = investigations.iter().find(is_of).copied();
                 all.push(Observation {
+                    run,
                     found,
                     occurrence,
                     investigation,
@@ -183,8 +186,20 @@ impl Ledger {
                 (it.occurrence.suspects.len(), it.occurrence.preceding.len()),
             )
         });
-        for observation in &all {
-            self.add_observation(context, observation);
+        // By bug and run.
+        let mut stale: BTreeMap<(usize, usize), (&Found, Vec<&str>)> = BTreeMap::new();
+        for seen in &all {
+            let at = self.add_observation(context, seen);
+            if let Some((read_mode, _)) = seen.occurrence.symptom.reads() {
+                let (_, read_modes) = stale.entry((at, seen.run)).or_insert((seen.found, Vec::new()));
+                read_modes.push(read_mode);
+            }
+        }
+        for ((at, _), (found, read_modes)) in stale {
+            let (bug, build) = (&mut self.bugs[at], context.builds.of(&found.reproducer.target));
+            for read_mode in bug.read_modes.add_run(&read_modes, &build) {
+                bug.spread_to(format!("the read mode {read_mode}"), context.name);
+            }
         }
     }
 
@@ -221,7 +236,8 @@ impl Ledger {
         candidates.min_by_key(|(_, bug)| rank(bug)).map(|(at, _)| at)
     }
 
-    fn add_observation(&mut self, context: &Context<'_>, seen: &Observation<'_>) {
+    /// Returns the position of its bug.
+    fn add_observation(&mut self, context: &Context<'_>, seen: &Observation<'_>) -> usize {
         let build = context.builds.of(&seen.found.reproducer.target);
         let unit = seen
             .found
@@ -256,11 +272,11 @@ impl Ledger {
         (bug.runs, bug.tonight.runs) = (bug.runs + 1, bug.tonight.runs + 1);
         if let Some((unit, test)) = unit.zip(test) {
             bug.tonight.units.insert(unit.id.clone());
-            if bug.tests.insert(test) && last_good.is_some() && bug.state == State::Open {
-                bug.tonight.newly_failing.insert(unit.conditions());
-                context.name.clone_into(&mut bug.changed);
+            if bug.tests.insert(test) && last_good.is_some() {
+                bug.spread_to(unit.conditions(), context.name);
             }
         }
+        at
     }
 
     fn add_replays(&mut self, context: &Context<'_>, events: &[Event]) {
@@ -314,6 +330,7 @@ fn keep_evidence(bug: &mut Bug, night: &str, seen: &Observation<'_>) {
         found,
         occurrence,
         investigation,
+        ..
     } = *seen;
     let set_example = |bug: &mut Bug, path: &Path| {
         bug.example = Some(StoredRun {

@@ -8,6 +8,7 @@ mod event;
 mod investigation;
 mod ledger;
 mod legacy;
+mod read_modes;
 mod replay;
 mod reproducer;
 #[cfg(test)]

@@ -510,3 +510,50 @@ fn a_bug_that_its_first_build_also_shows_without_faults_stays_one_entry() {
         .fail(1, &Symptom::Updates, "")
         .expect(&[State::Open, State::New], Exit::Violation);
 }
+
+#[test]
+fn a_bug_that_returns_to_one_of_its_read_modes_is_news() {
+    let stale = |story: &mut Story, build: &str, read_modes: &[&str]| {
+        let symptoms = Vec::from_iter(read_modes.iter().map(|mode| Symptom::StaleReads {
+            subject: (*mode).to_owned(),
+            rule: "linearizable".to_owned(),
+        }));
+        story.on(build);
+        for place in [0, 2] {
+            let (_, events) = story.fail(place, &symptoms[0], "kill").nights.last_mut().unwrap();
+            let Some(Event::Found(found)) = events.last_mut() else {
+                panic!()
+            };
+            let occurrence = |symptom: &Symptom| Occurrence {
+                symptom: symptom.clone(),
+                companions: symptoms.iter().filter(|it| *it != symptom).cloned().collect(),
+                ..found.occurrences[0].clone()
+            };
+            found.occurrences = symptoms.iter().map(occurrence).collect();
+        }
+    };
+    for (partial_fix, exit) in [("a", Exit::Pass), ("b", Exit::Violation)] {
+        let mut story = Story::default();
+        stale(&mut story, "a", &["lease", "read-index"]);
+        stale(&mut story, partial_fix, &["read-index"]);
+        story.expect(&[State::Open], Exit::Pass);
+        stale(&mut story, "c", &["lease", "read-index"]);
+        story.expect(&[State::Open], exit);
+        stale(&mut story, "d", &["lease", "read-index"]);
+        story.expect(&[State::Open], Exit::Pass);
+    }
+}
+
+#[test]
+fn the_spread_of_a_bug_in_an_abandoned_night_is_news_on_the_next() {
+    let mut story = with_loss(4, 4);
+    story.on("next").fail(2, &Symptom::Updates, "kill").nights[2]
+        .1
+        .push(Event::Abandoned);
+    for exit in [Exit::Violation, Exit::Pass] {
+        story
+            .on("next")
+            .fail(2, &Symptom::Updates, "kill")
+            .expect(&[State::Open], exit);
+    }
+}
