@@ -23,6 +23,9 @@ pub(crate) struct Ledger {
     pub(crate) bugs: Vec<Bug>,
     /// For each test, the builds on which it passed in the latest nightly run that had a pass.
     passed: BTreeMap<String, Vec<Build>>,
+    /// For each target, the builds of the two latest nightly runs in which they differed, the older one first.
+    #[serde(default)]
+    builds: BTreeMap<String, Vec<Build>>,
     /// The configurations that have been tested.
     configurations: BTreeSet<String>,
     /// The latest nightly run, if it was abandoned.
@@ -82,7 +85,17 @@ impl Ledger {
         self.abandoned = events
             .contains(&Event::Abandoned)
             .then(|| context.name.to_owned());
-        self.reopen_on_bad_builds(&context, &Target::all(&night.plan));
+        let targets = Target::all(&night.plan);
+        for (_, target) in &targets {
+            let (known, build) = (
+                self.builds.entry(target.key()).or_default(),
+                context.builds.of(target),
+            );
+            if known.last() != Some(&build) {
+                *known = known.pop().into_iter().chain([build]).collect();
+            }
+        }
+        self.reopen_on_bad_builds(&context, &targets);
         self.add_findings(&context, night, events);
         self.add_replays(&context, events);
         let passed = night
@@ -253,7 +266,14 @@ impl Ledger {
         let at = self.find(seen, unit, &build).unwrap_or_else(|| {
             let faults = seen.needs().unwrap_or(&seen.occurrence.suspects);
             let mut bug = Bug::new(&seen.found.system, seen.occurrence, faults, &build, context.name);
-            bug.last_good_build.clone_from(&last_good);
+            // No test has passed for a bug that only a replay or a repetition shows. `bisect` checks the suggested build.
+            let previous = self
+                .builds
+                .get(&seen.found.reproducer.target.key())
+                .and_then(|it| it.iter().rev().nth(1));
+            bug.last_good_build = last_good
+                .clone()
+                .or(previous.filter(|_| passed.is_none()).cloned());
             while self.bugs.iter().any(|known| known.id == bug.id) {
                 bug.id = Bug::id_of(&bug.id);
             }

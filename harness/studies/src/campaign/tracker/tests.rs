@@ -557,3 +557,20 @@ fn the_spread_of_a_bug_in_an_abandoned_night_is_news_on_the_next() {
             .expect(&[State::Open], exit);
     }
 }
+
+#[test]
+fn a_bug_that_only_a_repetition_shows_can_be_bisected_from_the_previous_build() {
+    let mut story = with_loss(4, 4);
+    let (_, events) = story
+        .on("next")
+        .fail(0, &crash("panicked: a"), "kill")
+        .nights
+        .last_mut()
+        .unwrap();
+    let Some(Event::Found(found)) = events.last_mut() else {
+        panic!()
+    };
+    found.unit = None;
+    let bug = story.ledger_of(3).bugs.remove(1);
+    assert_eq!(bug.last_good_build.unwrap().label.as_deref(), Some("bad"));
+}
