@@ -25,6 +25,8 @@ pub(super) struct Finding {
     pub(super) bugs: Vec<Identity>,
     /// Runs that show these bugs after other faults, and may therefore have another cause.
     pub(super) other_runs: Vec<PathBuf>,
+    /// How many further such runs were deleted, because enough were kept.
+    pub(super) other_runs_deleted: u64,
     /// What those runs showed.
     #[serde(skip)]
     pub(super) variants: Vec<Identity>,
@@ -58,6 +60,13 @@ pub(super) fn text(record: &Record, findings: &[Finding], width: usize) -> Strin
         );
         for run in &finding.other_runs {
             text += &format!("  after other faults: {}\n", run.display());
+        }
+        if finding.other_runs_deleted > 0 {
+            let note = format!(
+                "{} after other faults exceeded the limit of kept runs, and may have shown another bug; hunt again after a fix",
+                plural(finding.other_runs_deleted, "more run")
+            );
+            text += &paragraph(&note, 2, width);
         }
     }
     let errors = record

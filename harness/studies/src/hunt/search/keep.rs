@@ -53,7 +53,7 @@ impl Search<'_> {
                 };
                 let is_kept =
                     same.is_certainly(found) || known.variants.iter().any(|it| it.is_certainly(found));
-                if !is_kept && known.other_runs.len() < OTHER_RUNS_MAX {
+                if !is_kept {
                     variant = Some((at, Identity::new(found, &build)));
                 }
                 same.add(found, None, &build);
@@ -76,6 +76,7 @@ impl Search<'_> {
             runs: 1,
             bugs: bugs.iter().map(|it| Identity::new(it, &build)).collect(),
             other_runs: Vec::new(),
+            other_runs_deleted: 0,
             variants: Vec::new(),
         };
         if self.findings.len() == FINDINGS_MAX {
@@ -105,6 +106,10 @@ impl Search<'_> {
         run: &Path,
         trial: &Trial,
     ) {
+        if self.findings[at].other_runs.len() == OTHER_RUNS_MAX {
+            self.findings[at].other_runs_deleted += 1;
+            return self.discard(run);
+        }
         let mut found = describe(&results, run, trial.strategy.clone());
         if let Err(failure) = self
             .directory_of(trial)
