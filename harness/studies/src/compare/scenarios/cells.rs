@@ -1,5 +1,6 @@
 //! From the history of a scenario to the cell of each read mode.
 
+use std::ops::Range;
 use std::path::Path;
 
 use splitbrain_checker::consistency::{Consistency, Models};
@@ -10,8 +11,7 @@ use splitbrain_checker::staleness::staleness;
 use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::comparison::{Cell, Example, Isolation, Outcome, Row, RowDetails};
 use splitbrain_reports::read_cost::Role;
-use splitbrain_reports::results::NemesisEvent;
-use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, Counterexample, NemesisEvent, RunResults, RunVerdict};
 
 use super::conditions::{Episode, unmet};
 use super::definition::Scenario;
@@ -115,17 +115,19 @@ impl Finished<'_> {
             let found = naming.name(models.check(model)).counterexample()?.clone();
             Some((model, found))
         });
-        let mut cell = Cell::not_tested(self.label, &claim.read_mode, &claim.reason);
-        if self.inconclusive(index).is_none() {
+        let (mut cell, inconclusive) = (
+            Cell::not_tested(self.label, &claim.read_mode, &claim.reason),
+            self.inconclusive(index),
+        );
+        if inconclusive.is_none() {
             self.add_measurements(&mut cell, &ordered.history, id, info);
         }
         cell.overloaded = self.results.overloaded;
         let is_tested = self.is_tested(&cell, id, info);
         if refutation.is_none() && !is_violated {
-            if let Some(reason) = self.inconclusive(index) {
-                let is_missed = self.results.overloaded && self.results.verdict == RunVerdict::Unknown;
+            if let Some(reason) = inconclusive {
                 return Observation {
-                    is_missed,
+                    is_missed: self.is_starved(),
                     ..Observation::not_tested(self.label, &claim.read_mode, reason)
                 };
             }
@@ -144,8 +146,11 @@ impl Finished<'_> {
         let model = held
             .iter()
             .find(|model| is_reportable(**model, &claim.claim, have_moved));
+        let unexcused = is_assumption_broken
+            .then(|| self.unexcused(&part, &claim.read_mode))
+            .flatten();
         cell.outcome = match &refutation {
-            _ if is_violated => Outcome::Violation,
+            _ if is_violated || unexcused.is_some() => Outcome::Violation,
             None => Outcome::Held,
             Some(_) if is_assumption_broken => Outcome::AssumptionBroken,
             Some(_) => Outcome::Allowed,
@@ -156,8 +161,9 @@ impl Finished<'_> {
             cell.refuted = Some(model.name().to_owned());
             // Stale reads also cause cycles, whose explanations assume that the reads are linearizable.
             let is_only_stale = !is_violated && model == Consistency::Linearizable;
-            let stalest = is_only_stale.then(|| example::stalest(&part, &staleness(&part), &claim.read_mode));
-            let (class, mut ops) = match stalest.flatten() {
+            let stalest =
+                || is_only_stale.then(|| example::stalest(&part, &staleness(&part), &claim.read_mode));
+            let (class, mut ops) = match unexcused.or_else(|| stalest().flatten()) {
                 Some(ops) => (AnomalyClass::StaleRead, ops),
                 None => (
                     found.class,
@@ -176,9 +182,24 @@ impl Finished<'_> {
         Observation {
             cell,
             held: (!is_assumption_broken).then_some(held),
-            // An anomaly does not replace a measurement.
-            is_missed: !is_tested && self.scenario.is_measurement(),
+            // An anomaly replaces neither a measurement nor the evidence of its run.
+            is_missed: !is_tested && self.scenario.is_measurement() || self.is_starved(),
         }
+    }
+
+    fn is_starved(&self) -> bool {
+        self.results.overloaded && self.results.verdict == RunVerdict::Unknown
+    }
+
+    fn unexcused(&self, part: &History, read_mode: &str) -> Option<Counterexample> {
+        // The records of an unfinished episode cannot be attributed.
+        let is_complete = self
+            .results
+            .faults
+            .len()
+            .is_multiple_of(self.scenario.faults().len());
+        let deposed = Vec::from_iter(self.episodes(part).map(|it| it.deposed_ns()));
+        stale_outside(part, &deposed, read_mode).filter(|_| is_complete)
     }
 
     fn episodes<'a>(&'a self, history: &'a History) -> impl Iterator<Item = Episode<'a>> {
@@ -254,6 +275,19 @@ impl Finished<'_> {
     }
 }
 
+/// A stale read that no leader can have served during one of these periods. A deposed leader has every write that was
+/// acknowledged before its clock stalled, and stops serving when it steps down.
+fn stale_outside(part: &History, deposed_ns: &[Range<u64>], read_mode: &str) -> Option<Counterexample> {
+    let mut stale = staleness(part);
+    stale.reads.retain(|read| {
+        let missed_ns = read.invoked_ns - read.behind_ns;
+        !deposed_ns
+            .iter()
+            .any(|it| it.contains(&missed_ns) && it.contains(&read.invoked_ns))
+    });
+    example::stalest(part, &stale, read_mode)
+}
+
 /// The cell of a read mode under the random faults, from its `rows` in all cluster sizes: the worst of them.
 pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetails)>) -> Option<Cell> {
     let rank = |(row, _): &&(Row, RowDetails)| {
@@ -291,4 +325,34 @@ pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetai
     cell.anomaly = anomaly.map(str::to_owned);
     cell.example.clone_from(example);
     Some(cell)
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_checker::history::{Action, Op, Value};
+
+    use super::super::conditions::tests::{read, write};
+    use super::*;
+
+    #[test]
+    fn a_deposed_leader_explains_only_the_writes_and_reads_of_its_period() {
+        let newer = Op {
+            action: Action::Write { value: Value(2) },
+            ..write(110..120)
+        };
+        let stale = Op {
+            observed: Some(Some(Value(1))),
+            ..read(130..140)
+        };
+        let history = History {
+            ops: vec![write(10..20), newer, stale],
+            nodes: vec!["n1".into(), "n2".into()],
+            ..History::default()
+        };
+        let is_violation = |period| stale_outside(&history, &[period], "lease").is_some();
+        assert_eq!(
+            [100..200, 125..200, 100..125].map(is_violation),
+            [false, true, true]
+        );
+    }
 }

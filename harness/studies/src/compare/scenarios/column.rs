@@ -103,7 +103,22 @@ impl Column {
         let mut run = child.summary(&label, &planned.test, directory);
         let stored = child.stored.as_ref().zip(run.report.as_deref());
         match stored.map(|(stored, report)| self.observe(job, stored, report)) {
-            Some(Ok(observations)) => observations.into_iter().for_each(|it| self.record(it)),
+            Some(Ok(observations)) => {
+                // Under a broken assumption, the run itself checks a weaker claim.
+                let violated = observations
+                    .iter()
+                    .find(|it| it.cell.outcome == Outcome::Violation);
+                if let Some(it) = violated.filter(|_| run.verdict != RunVerdict::Violation) {
+                    run.verdict = RunVerdict::Violation;
+                    run.reason = format!(
+                        "the stalled clock does not explain this {} read: {}",
+                        it.cell.read_mode, it.cell.reason
+                    );
+                }
+                for observation in observations {
+                    self.record(observation);
+                }
+            }
             Some(Err(failure)) if run.verdict < RunVerdict::HarnessError => {
                 (run.verdict, run.reason) = (RunVerdict::HarnessError, failure.to_string());
                 self.skip(&label, group, &run.reason);

@@ -72,6 +72,19 @@ impl<'a> Episode<'a> {
         until
     }
 
+    /// The time in which the target may serve reads as a deposed leader: until it reports another role after its isolation.
+    pub(super) fn deposed_ns(&self) -> Range<u64> {
+        let end_ns = self.events.iter().find_map(|event| match event {
+            NemesisEvent::Node { time, node, role, .. }
+                if *time >= self.partition_ns().start && self.is_target(node) =>
+            {
+                (!matches!(role.as_str(), "leader" | "unknown" | "paused")).then_some(*time)
+            }
+            _ => None,
+        });
+        self.faults[0].start_ns..end_ns.unwrap_or(u64::MAX).max(self.partition_ns().end)
+    }
+
     /// When the target first reported a role after `start_ns`.
     fn first_role_ns(&self, start_ns: u64) -> Option<u64> {
         self.events.iter().find_map(|event| match event {
@@ -157,7 +170,7 @@ pub(super) fn unmet(scenario: Scenario, trusts_clocks: bool) -> &'static str {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use splitbrain_checker::history::{Key, NodeName, ProcessId, Value};
 
     use super::*;
@@ -220,11 +233,11 @@ mod tests {
         episode.has_tested(scenario, ReadModeId(0), trusts_clocks)
     }
 
-    fn write(time: Range<u64>) -> Op {
+    pub(in crate::compare) fn write(time: Range<u64>) -> Op {
         op(Action::Write { value: Value(1) }, (0, 1), time)
     }
 
-    fn read(time: Range<u64>) -> Op {
+    pub(in crate::compare) fn read(time: Range<u64>) -> Op {
         op(Action::Read, (1, 0), time)
     }
 

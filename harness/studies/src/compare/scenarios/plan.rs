@@ -272,7 +272,7 @@ impl Subject<'_> {
     }
 
     /// Whether the scenario breaks an assumption of the read mode. A system file rarely states whether its system relies on
-    /// clocks, so a stalled one never counts against its linearizable reads.
+    /// clocks, so a stalled one excuses the stale reads of its linearizable modes.
     pub(super) fn breaks_assumption(&self, scenario: Scenario, mode: &ReadModeInfo) -> bool {
         scenario == Scenario::StalledClock
             && (mode.trusts_clocks || is_linearizable(mode) && !self.entrant.system.is_bundled())
