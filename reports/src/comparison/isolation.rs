@@ -73,8 +73,8 @@ impl Minority {
     /// For how long it serves, in a word. The time is withheld if the host was overloaded.
     pub(super) fn duration(self, partition_ms: f64, is_overloaded: bool) -> String {
         match self {
+            Self::Never | Self::Stops(_) if is_overloaded => "stops".to_owned(),
             Self::Never => "0\u{a0}s".to_owned(),
-            Self::Stops(_) if is_overloaded => "stops".to_owned(),
             Self::Stops(ms) => format!("{:.1}\u{a0}s", (ms / 100.0).ceil().max(1.0) / 10.0),
             Self::Unbounded | Self::Fresh => format!(">{}\u{a0}s", (partition_ms / 1e3).floor()),
         }
@@ -116,5 +116,6 @@ mod tests {
             [false, true].map(|it| Minority::Stops(810.0).duration(6e3, it)),
             ["0.9\u{a0}s", "stops"]
         );
+        assert_eq!(Minority::Never.duration(6e3, true), "stops");
     }
 }
