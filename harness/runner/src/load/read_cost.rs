@@ -153,15 +153,11 @@ impl Probe<'_> {
         if placement != (self.view.leaders(), client.session.server()) {
             return Ok(Some(cost));
         }
-        cost.bytes = Some(if bytes < BYTES_MIN {
-            0
-        } else {
-            (bytes / 10.0).round() as u64 * 10
-        });
+        cost.round_trips = estimates[0].filter(|_| estimates[0] == estimates[1]);
+        cost.bytes = reliable_bytes(bytes, self.idle[0] * seconds / f64::from(READS), cost.round_trips);
         // If not even the writes were synced, the data may be on a disk that is not observed.
         let nodes = self.cluster.network().nodes().len();
         cost.syncs = (self.cluster.syncs() > 0).then(|| (10.0 * syncs / nodes as f64).round() / 10.0);
-        cost.round_trips = estimates[0].filter(|_| estimates[0] == estimates[1]);
         Ok(Some(cost))
     }
 
@@ -190,6 +186,16 @@ impl Probe<'_> {
     }
 }
 
+/// The bytes of a read, from which `idle` bytes have been subtracted. The messages of a read can replace heartbeats, so
+/// that subtraction may be wrong, and it grows as a busy host slows the reads.
+fn reliable_bytes(bytes: f64, idle: f64, round_trips: Option<f64>) -> Option<u64> {
+    match bytes < BYTES_MIN {
+        true if round_trips == Some(0.0) => Some(0),
+        true => None,
+        false => (idle <= (bytes / 4.0).max(2.0 * BYTES_MIN)).then(|| (bytes / 10.0).round() as u64 * 10),
+    }
+}
+
 /// The scheduler only ever adds to a latency.
 fn lower_quartile(mut samples: Vec<Duration>) -> Duration {
     samples.sort_unstable();
@@ -214,5 +220,15 @@ mod tests {
             [Some(0.0), Some(1.0), Some(1.5), Some(2.0)]
         );
         assert_eq!([10, 60].map(trips), [None, None]);
+    }
+
+    #[test]
+    fn bytes_are_withheld_if_the_idle_traffic_could_distort_them() {
+        assert_eq!(reliable_bytes(954.0, 120.0, Some(1.0)), Some(950));
+        assert_eq!(reliable_bytes(570.0, 500.0, Some(1.0)), None);
+        assert_eq!(
+            [0.0, 1.0].map(|trips| reliable_bytes(40.0, 500.0, Some(trips))),
+            [Some(0), None]
+        );
     }
 }

@@ -112,7 +112,11 @@ pub(super) fn notes(
         format!("an in-doubt transaction was observed to hold its locks for up to {ms} ms, on {node}")
     }));
     notes.extend(after.read_costs.iter().map(|cost| format!("read cost of {cost}")));
-    if after.read_costs.iter().any(|it| it.round_trips.is_none()) {
+    if after
+        .read_costs
+        .iter()
+        .any(|it| it.round_trips.is_none() || it.bytes.is_none())
+    {
         notes.push("? is a cost that could not be measured: the host was overloaded, a read failed or waited for a timer, or the leader changed".to_owned());
     }
     if test.read_cost.is_some() && after.read_costs.is_empty() {
