@@ -13,10 +13,12 @@ use crate::format::quantity;
 pub enum Role {
     /// The leader.
     Leader,
-    /// Another voter, or any node of a system without a leader.
+    /// Another voter.
     Follower,
     /// A node that does not vote.
     Observer,
+    /// Any voter of a system without a leader.
+    Node,
 }
 
 impl fmt::Display for Role {
@@ -25,6 +27,7 @@ impl fmt::Display for Role {
             Self::Leader => "leader",
             Self::Follower => "follower",
             Self::Observer => "observer",
+            Self::Node => "node",
         })
     }
 }
@@ -75,8 +78,10 @@ impl fmt::Display for ReadCost {
         let [round_trips, bytes, syncs] = self.figures();
         write!(
             f,
-            "{} at the {}: round trips {round_trips}, bytes {bytes}, syncs per node {syncs}",
+            "{} at the {}: round trips {round_trips}, bytes {bytes}",
             self.read_mode, self.role
-        )
+        )?;
+        self.syncs
+            .map_or(Ok(()), |_| write!(f, ", syncs per node {syncs}"))
     }
 }

@@ -97,7 +97,8 @@ impl Probe<'_> {
             Some(true) => Some(Role::Leader),
             None if self.view.has_leader => None,
             _ if node >= self.test.layout().voters => Some(Role::Observer),
-            _ => Some(Role::Follower),
+            _ if self.view.has_leader => Some(Role::Follower),
+            _ => Some(Role::Node),
         }
     }
 

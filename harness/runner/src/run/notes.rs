@@ -119,6 +119,16 @@ pub(super) fn notes(
     {
         notes.push("? is a cost that could not be measured: the host was overloaded, a read failed or waited for a timer, or the leader changed".to_owned());
     }
+    if test.counts_syncs()
+        && after
+            .read_costs
+            .iter()
+            .any(|it| it.syncs.is_none() && it.round_trips.is_some())
+    {
+        notes.push(
+            "the syncs of a read are unknown, because no node ever synced its data directory".to_owned(),
+        );
+    }
     if test.read_cost.is_some() && after.read_costs.is_empty() {
         notes.push("the cost of reads was not measured, because that needs a cluster that has recovered and kept its claims".to_owned());
     }

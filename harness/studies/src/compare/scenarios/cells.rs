@@ -228,6 +228,7 @@ impl Finished<'_> {
             let role = match episode.led_until(episode.partition_ns().start) {
                 Some(_) => Role::Leader,
                 None if info.asked == Asked::Observers => Role::Observer,
+                None if self.results.failovers.is_none() => Role::Node,
                 None => Role::Follower,
             };
             isolation::observe(&episode, mode, role, self.results.failovers > Some(0))
