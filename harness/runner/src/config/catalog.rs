@@ -440,6 +440,12 @@ pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
             variants.insert(variant);
             continue;
         }
+        if FaultVariant::named(kind, variant) == Some(FaultVariant::leader_stalls()) {
+            return Err(Failure::Usage(format!(
+                "--nemesis cannot select {text}, which exceeds every bound on clock drift; put it in a --schedule file, or \
+                 run `splitbrain compare --scenario stalled-clock`"
+            )));
+        }
         let known = kind.variants(usize::MAX);
         let what = format!("variant of the fault {kind}");
         variants.insert(*names::find(&what, variant, &known, |variant| variant.name())?);

@@ -64,13 +64,25 @@ impl From<Latency> for String {
 
 /// What `--read-cost` measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
-#[serde(rename_all = "kebab-case")]
+#[serde(rename_all = "kebab-case", try_from = "toml::Value")]
 #[non_exhaustive]
 pub enum CostScope {
     /// Round trips, bytes and disk syncs
     All,
     /// No syncs, which need FUSE
     Network,
+}
+
+impl TryFrom<toml::Value> for CostScope {
+    type Error = &'static str;
+
+    fn try_from(value: toml::Value) -> std::result::Result<Self, Self::Error> {
+        let named = value.as_str().and_then(|name| Self::from_str(name, true).ok());
+        let all = (value.as_bool() == Some(true)).then_some(Self::All);
+        named
+            .or(all)
+            .ok_or("read-cost must be \"all\" or \"network\"; to measure nothing, remove the key")
+    }
 }
 
 impl CostScope {
@@ -157,6 +169,12 @@ mod tests {
         assert_eq!(
             toml::from_str::<TestOptions>("latency = 5").unwrap().latency,
             Some(Latency(Span::millis(5)))
+        );
+        assert_eq!(
+            toml::from_str::<TestOptions>("read-cost = true")
+                .unwrap()
+                .read_cost,
+            Some(CostScope::All)
         );
         assert_eq!(test("--latency 0").unwrap().latency, None);
     }

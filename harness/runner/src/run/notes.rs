@@ -33,8 +33,12 @@ pub(super) fn hints(test: &Test, recorded: &Recorded) -> Vec<String> {
     let has_failed = !recorded.deaths.is_empty() || recorded.after.load_start_ns.is_none();
     let mut hints = container::describe(test);
     hints.extend(missing_ids(test).filter(|_| has_failed));
-    let latency = test.latency.filter(|_| recorded.after.load_start_ns.is_none());
-    hints.extend(latency.map(|it| format!("hint: with --latency {it}, a round trip may exceed the timeouts of the system; lower it, or raise those")));
+    // A write at a follower takes two round trips.
+    let is_slow = 4 * test.delay() >= test.op_timeout.0;
+    let latency = test
+        .latency
+        .filter(|_| is_slow || recorded.after.load_start_ns.is_none());
+    hints.extend(latency.map(|it| format!("hint: with --latency {it}, the round trips of a request may exceed --op-timeout (now {}) or the timeouts of the system; lower it, or raise those", test.op_timeout)));
     hints.extend(
         recorded
             .deaths
