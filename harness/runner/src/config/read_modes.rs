@@ -67,9 +67,18 @@ impl super::test_file::Test {
     pub(super) fn exceeds_assumptions(&self) -> bool {
         let Ok(system) = self.system() else { return false };
         let options = Vec::from_iter(self.options.iter().map(|(name, value)| format!("{name}={value}")));
-        let mut trusting = system.read_modes().iter().filter(|it| it.trusts_clocks);
-        trusting.any(|mode| self.read_modes.iter().any(|it| it.name == mode.name))
-            && voids_trust_in_clocks(system, &self.nemesis, &options)
+        let is_checked = |name: &str| self.read_modes.iter().any(|it| it.name == name);
+        let trusts_clocks = system
+            .read_modes()
+            .iter()
+            .any(|it| it.trusts_clocks && is_checked(it.name));
+        let trusts_nodes = system
+            .properties()
+            .modes_that_trust_nodes
+            .iter()
+            .any(|it| is_checked(it));
+        trusts_clocks && voids_trust_in_clocks(system, &self.nemesis, &options)
+            || trusts_nodes && self.nemesis.contains(&FaultKind::Traitor)
     }
 }
 
