@@ -92,6 +92,18 @@ pub fn unpromised_by(test: &Test) -> Result<Option<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_command_keeps_the_claim_that_allows_a_trusting_read_mode() {
+        let test = |command: &str| {
+            let options = TestOptions::from_command(command);
+            options.and_then(configure).unwrap()
+        };
+        let first = test(
+            "splitbrain run pbft --nemesis traitor --read-mode read-only --consistency linearizable",
+        );
+        assert_eq!(test(&first.command).command, first.command);
+    }
     use crate::config::catalog;
     use crate::config::configure;
     use crate::config::options::TestOptions;

@@ -81,6 +81,27 @@ fn the_github_workflows_are_valid() {
     );
 }
 
+#[test]
+fn a_night_whose_last_step_never_ran_fails_the_next_report_once() {
+    let workspace = Workspace::new();
+    // The first night has a new bug, and the others pass.
+    let program = r#"#!/bin/sh
+        case $2 in
+        plan) mkdir -p "$5" ;;
+        status) [ "$5" != first ] ;;
+        esac"#;
+    workspace.write("splitbrain", program);
+    let script = r#"
+        chmod +x splitbrain
+        export PATH="$PWD:$PATH" NIGHTS=nights
+        NIGHT=first sh "$REPOSITORY/deploy/campaign.sh" plan
+        for night in second third; do
+            NIGHT=$night sh "$REPOSITORY/deploy/campaign.sh" plan
+            NIGHT=$night sh "$REPOSITORY/deploy/campaign.sh" report && echo "$night passed" || echo "$night failed"
+        done"#;
+    assert_contains(&shell(&workspace, script), &["second failed", "third passed"]);
+}
+
 /// Runs a recipe for two consecutive nights and a failed one. The program has the assertions.
 fn run_nights(recipe: &str) {
     let python =
