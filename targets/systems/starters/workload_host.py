@@ -32,6 +32,8 @@ SCALARS = (type(None), bool, int, float, str, bytes, Decimal, Fraction, Enum)
 LONG_NUMBER = re.compile(r"\d{19}")
 # `check` is repeated, to detect nondeterminism, only if that takes no noticeable part of the time limit.
 REPEATED_CHECK_SECONDS_MAX = 0.1
+# Each rotation of a dictionary costs another call of `step`.
+ROTATED_ITEMS_MAX = 6
 
 
 class WorkloadError(Exception):
@@ -130,32 +132,47 @@ def misuse(function: Callable[..., Any], problem: str) -> WorkloadError:
     return WorkloadError(f"Traceback (most recent call last):\n{place}{problem}")
 
 
-def canonical(value: Any, reverse: bool = False) -> Any:
-    """A deep copy in which equal sets have the same order. `reverse` reverses the order of each dictionary."""
+def canonical(value: Any, order: Callable[[list[Any]], list[Any]] = list) -> Any:
+    """A deep copy in which equal sets have the same order. `order` rearranges the items of each dictionary."""
     if isinstance(value, SCALARS) or value is UNKNOWN or value is UNAVAILABLE:
         return value
     if isinstance(value, tuple) and hasattr(value, "_fields"):
-        return type(value)(*(canonical(item, reverse) for item in value))
+        return type(value)(*(canonical(item, order) for item in value))
     if isinstance(value, deque):
-        return deque((canonical(item, reverse) for item in value), value.maxlen)
+        return deque((canonical(item, order) for item in value), value.maxlen)
     if isinstance(value, (tuple, list)):
-        return type(value)(canonical(item, reverse) for item in value)
+        return type(value)(canonical(item, order) for item in value)
     if isinstance(value, (set, frozenset)):
         return type(value)(sorted(map(canonical, value), key=repr))
     if isinstance(value, dict):
         copy = value.copy()
         copy.clear()
-        for key, item in reversed(value.items()) if reverse and not isinstance(value, OrderedDict) else value.items():
-            copy[key] = canonical(item, reverse)
+        for key, item in value.items() if isinstance(value, OrderedDict) else order(list(value.items())):
+            copy[key] = canonical(item, order)
         return copy
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         fields = dataclasses.fields(value)
         if all(field.repr and field.init for field in fields) and hasattr(type(value).__repr__, "__wrapped__"):
-            return type(value)(**{field.name: canonical(getattr(value, field.name), reverse) for field in fields})
+            return type(value)(**{field.name: canonical(getattr(value, field.name), order) for field in fields})
     raise TypeError(
         f"a state contains a {type(value).__name__}; use numbers, strings, tuples, lists, sets, dictionaries, and "
         "dataclasses with the default `repr`"
     )
+
+
+def reordered(state: Any) -> list[Any]:
+    """Equal states whose dictionaries are reversed, or, if they are small, begin with each other key."""
+    twins, shift, size = [], 0, 0
+
+    def rotate(items: list[Any]) -> list[Any]:
+        nonlocal size
+        size = max(size, len(items) if len(items) <= ROTATED_ITEMS_MAX else 0)
+        return items[shift:] + items[:shift] if shift else items[::-1]
+
+    while shift == 0 or (shift < size and size > 2):
+        twins.append(canonical(state, rotate))
+        shift += 1
+    return twins
 
 
 def identity(value: Any, is_ordered: bool) -> Any:
@@ -242,12 +259,12 @@ class Model:
         self.randoms: dict[int, Random] = {}
         self.clients: dict[int, Generator[Any, Any, Any]] = {}
         self.finals: dict[int, Generator[Any, Any, Any]] = {}
-        # The name of a state is the `repr` of the first one that equals it. Each has a copy with reversed dictionaries.
-        self.states: dict[str, tuple[Any, Any]] = {}
+        # The name of a state is the `repr` of the first one that equals it. Each has twins that must behave like it.
+        self.states: dict[str, tuple[Any, list[Any]]] = {}
         self.names: dict[Any, str] = {}
         self.partitions: dict[Any, str] = {}
-        # Whether `step` was found to depend on the order of a dictionary, which equality ignores.
-        self.is_ordered = False
+        # Whether two equal states have differed in the order of a dictionary, and whether `step` depends on that order.
+        self.has_merged = self.is_ordered = False
 
     def describe(self) -> Message:
         defined = {name for name in vars(self.workload) if callable(getattr(self.workload, name))}
@@ -318,9 +335,11 @@ class Model:
             if key not in self.names:
                 state = canonical(state)
                 name = repr(state)
-                twin = canonical(state, reverse=True) if "{" in name and not self.is_ordered else state
+                twins = reordered(state) if self.has_merged and not self.is_ordered else [state]
                 name += f" #{len(self.states)}" if name in self.states else ""
-                self.names[key], self.states[name] = name, (state, twin)
+                self.names[key], self.states[name] = name, (state, twins)
+            elif not self.has_merged and "{" in self.names[key]:
+                self.has_merged = identity(state, True) != identity(self.states[self.names[key]][0], True)
         except TypeError as error:
             raise misuse(function, str(error)) from None
         return self.names[key]
@@ -339,26 +358,35 @@ class Model:
         return own == outcomes or (all(it in outcomes for it in own) and all(it in own for it in outcomes))
 
     def step(self, state: str, op: Message) -> Message:
-        step, (before, twin), call = self.workload.step, self.states[state], model_op(op)
+        step, (before, twins), call = self.workload.step, self.states[state], model_op(op)
         arguments = repr((before, op))
         outcomes = self.outcomes(before, call)
         if repr((before, op)) != arguments:
             raise misuse(step, f"it modified its arguments in the state {state}; return a modified copy instead")
-        if not self.has_outcomes(twin, call, outcomes):
-            if (again := self.outcomes(before, call)) != outcomes or twin is before:
+        if not all(self.has_outcomes(twin, call, outcomes) for twin in twins):
+            if (again := self.outcomes(before, call)) != outcomes or twins[0] is before:
                 raise misuse(
                     step,
                     f"it is not deterministic: in the state {state} it returned {outcomes}, and then {again}; "
                     "to allow several outcomes, yield each of them",
                 )
-            self.is_ordered, self.names, self.states = True, {}, {}
-            return {"restart": "states"}
+            self.is_ordered = True
+            return self.forget_states()
         if not all(type(outcome) is tuple and len(outcome) == 2 for outcome in outcomes):
             raise misuse(step, f"it returned {outcomes}; return the next state and the result")
+        had_merged = self.has_merged
+        named = [(state if new is before else self.name(step, new), result) for new, result in outcomes]
+        if self.has_merged != had_merged:
+            # The earlier transitions were not compared with those of reordered states.
+            return self.forget_states()
         return {
-            "outcomes": [(state if new is before else self.name(step, new), result) for new, result in outcomes],
+            "outcomes": named,
             "matches": ["result" not in op or is_recorded_as(result, op["result"]) for _, result in outcomes],
         }
+
+    def forget_states(self) -> Message:
+        self.names, self.states = {}, {}
+        return {"restart": "states"}
 
     def check(self, history: list[Message]) -> Message:
         check, ops = self.workload.check, tuple(Op(**op, position=index) for index, op in enumerate(history))

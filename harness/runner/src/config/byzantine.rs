@@ -100,7 +100,7 @@ mod tests {
             options.and_then(configure).unwrap()
         };
         let first = test(
-            "splitbrain run pbft --nemesis traitor --read-mode read-only --consistency linearizable",
+            "splitbrain run --system pbft --nemesis traitor --read-mode read-only --consistency linearizable",
         );
         assert_eq!(test(&first.command).command, first.command);
     }

@@ -17,8 +17,8 @@ use crate::workload::checker::{Verdict, Violation};
 /// The program is restarted between two searches once it holds about this much memory in states.
 const RETAINED_BYTES_MAX: usize = 256 << 20;
 
-/// A program has one reason each to restart a search.
-const RESTARTS_MAX: usize = 2;
+/// A program may restart a search once for processes, and twice to distinguish its states.
+const RESTARTS_MAX: usize = 3;
 
 /// Why a check ended without a verdict.
 pub(super) enum Stop {
@@ -86,7 +86,7 @@ impl Session {
                 "the search reached its time or memory limit; raise --check-time-limit, lower --rate, or define `partition`"
                     .to_owned(),
             )),
-            Stop::Restart(_) => Err(model_error(self.process.error("it keeps restarting the search; send each `restart` once"))),
+            Stop::Restart(_) => Err(model_error(self.process.error("it keeps restarting the search; send `restart` at most three times"))),
         })
     }
 

@@ -185,6 +185,16 @@ fn equal_dictionaries_are_one_state_unless_the_model_uses_their_order() {
     for (order, code) in [("[0 1]", 0), ("[1 0]", 0), ("[1]", 1)] {
         check(&first_round, "list(state)", order, code);
     }
+    // Reversing three keys leaves the middle one in its place.
+    let third = "{:process 0 :type :invoke :f :add :value 2}\n{:process 0 :type :ok :f :add :value 2}\n";
+    for result in ["true", "false"] {
+        check(
+            &(first_round.clone() + third),
+            "next(iter(state)) == 1 and len(state) == 3",
+            result,
+            0,
+        );
+    }
 }
 
 #[test]
