@@ -78,11 +78,16 @@ class PartialOp(Op):
 
     def __getitem__(self, index: Any) -> Any:
         value = tuple.__getitem__(self, index)
+        if isinstance(index, slice):
+            return tuple(self[at] for at in range(len(self))[index])
         if value is UNAVAILABLE:
             name = Op._fields[index]
             places = "`step`, `partition` and " if name in ("outcome", "process") else ""
             raise UnavailableField(f"`op.{name}` is available only in {places}`check(history)`")
         return value
+
+    def _asdict(self) -> dict[str, Any]:  # type: ignore[misc]
+        return {name: value for name, value in zip(Op._fields, self) if value is not UNAVAILABLE}
 
 
 class AnonymousOp(PartialOp):
