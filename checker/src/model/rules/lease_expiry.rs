@@ -1,4 +1,4 @@
-//! Leases, one per key. `grant ms` completes with `{:ttl ms :term n}`: the TTL that the server chose, which may be
+//! Leases, one per key. `grant ms` completes with `{:ttl ms :term n}`: the TTL that the server chose, which may
 //! differ, and the term of its leader. `renew` and `read` complete with whether the lease is still held. A `renew`
 //! that succeeded while clocks were skewed may complete with `:untimed`: it may extend its lease, but need not. A `read`
 //! with the argument `:untimed` does not show that a lease expired late. A grant's `:least-ttl` replaces its TTL as the
@@ -49,8 +49,8 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     })?;
     let (mut is_any_held, mut is_any_expired) = (false, false);
     calls.each(|at, call| {
-        let is_current = call.invoked_ns >= leases.by_key.entry(&call.key).since_ns;
-        match is_held(call).ok().flatten().filter(|_| is_current) {
+        let is_ambiguous = leases.by_key.entry(&call.key).is_ambiguous;
+        match is_held(call).ok().flatten().filter(|_| !is_ambiguous) {
             Some(true) => {
                 is_any_held |= &*call.f == "read";
                 leases.check_held(calls, at, call, &mut findings);
@@ -114,8 +114,8 @@ struct Grant {
 #[derive(Default)]
 struct Lease {
     grant: Option<Grant>,
-    /// The start of a grant that repeats an indeterminate one. Earlier calls may concern another lease.
-    since_ns: u64,
+    /// Whether a grant repeats an indeterminate one. That may take effect at any time, so a call may concern either lease.
+    is_ambiguous: bool,
     /// The earliest end and the latest start of the calls that show it held.
     first_held: Option<Moment>,
     last_held: Option<Moment>,
@@ -222,10 +222,11 @@ impl Leases {
         });
         let (requested_ns, granted_ns) = (duration_ns(&call.argument), granted_ns.transpose()?);
         if lease.grant.is_some() {
-            *lease = Lease {
-                since_ns: call.invoked_ns,
-                ..Lease::default()
-            };
+            lease.is_ambiguous = true;
+            findings.doubt(|| {
+                "a lease was granted again after an indeterminate grant; give each `grant` its own `:key`"
+                    .to_owned()
+            });
         }
         let least_ns = answer(call)
             .and_then(|answer| duration_ns(answer.get("least-ttl")?))

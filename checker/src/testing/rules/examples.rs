@@ -328,6 +328,31 @@ fn lease_verdict(mut ops: Vec<(u64, u64, &str, &str)>) -> &'static str {
 }
 
 #[test]
+fn a_repeated_grant_neither_hides_nor_causes_a_violation() {
+    let other = [
+        (0, 2, "grant", "1000"),
+        (10, 2, "read", "true"),
+        (1500, 2, "read", "false"),
+    ];
+    let early = [
+        (0, "grant", "nil"),
+        (10, "read", "true"),
+        (100, "read", "false"),
+        (5000, "grant", "1000"),
+    ];
+    let late = [
+        (0, "grant", "nil"),
+        (10, "grant", "1000"),
+        (1500, "read", "false"),
+        (1600, "read", "true"),
+    ];
+    for ops in [early, late] {
+        let ops = ops.map(|(ms, f, result)| (ms, 1, f, result));
+        assert_eq!(lease_verdict([&ops[..], &other].concat()), "unknown");
+    }
+}
+
+#[test]
 fn a_lease_lasts_for_its_ttl_after_each_renewal() {
     let start = [(0, 1, "grant", "1000"), (10, 1, "read", "true")];
     for (ops, expected) in [
