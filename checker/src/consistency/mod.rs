@@ -25,7 +25,9 @@ pub use model::{Consistency, UnknownConsistency};
 
 use std::cell::OnceCell;
 use std::fmt;
+use std::time::Instant;
 
+use crate::budget::{Budget, Undecided};
 use crate::counterexample::Counterexample;
 use crate::history::{History, VersionScope};
 use crate::linearizable::{Options, UnknownReason, Verdict, check_linearizable, is_linearizable};
@@ -87,11 +89,14 @@ impl<'a> Models<'a> {
                 _ => verdict,
             };
         }
-        let found = self.legality().cloned().or_else(|| self.beyond_legality(model));
+        let found = self
+            .legality()
+            .cloned()
+            .map_or_else(|| self.beyond_legality(model), |it| Ok(Some(it)));
         let verdict = match (found, missing(self.known(), model)) {
-            (None, None) => return Verdict::Valid,
-            (Some(counterexample), _) => Verdict::Invalid(Box::new(counterexample)),
-            (None, Some(reason)) => Verdict::Unknown(reason),
+            (Ok(None), None) => return Verdict::Valid,
+            (Ok(Some(counterexample)), _) => Verdict::Invalid(Box::new(counterexample)),
+            (Err(reason), _) | (Ok(None), Some(reason)) => Verdict::Unknown(reason),
         };
         // A linearizable history satisfies all other models, regardless of its versions.
         match self.linearizable() {
@@ -145,12 +150,26 @@ impl<'a> Models<'a> {
             .get_or_init(|| is_linearizable(self.history, &self.options).map_err(UnknownReason::Spent))
     }
 
-    fn beyond_legality(&self, model: Consistency) -> Option<Counterexample> {
-        self.by_write_order(model).or_else(|| {
-            // Sequential consistency implies it, and is faster to check.
-            let may_fail =
-                model == Consistency::Session && self.by_write_order(Consistency::Sequential).is_some();
-            may_fail.then(|| sessions::across_keys(self.known()))?
+    fn beyond_legality(&self, model: Consistency) -> Result<Option<Counterexample>, UnknownReason> {
+        let found = self.by_write_order(model);
+        // Sequential consistency implies `session`, and is faster to check.
+        if found.is_some()
+            || model != Consistency::Session
+            || self.by_write_order(Consistency::Sequential).is_none()
+        {
+            return Ok(found);
+        }
+        let deadline = self
+            .options
+            .time_limit
+            .and_then(|limit| Instant::now().checked_add(limit));
+        sessions::across_keys(self.known(), &Budget::new(deadline, usize::MAX)).map_err(|spent| {
+            UnknownReason::Spent(Undecided {
+                spent,
+                objects: 1,
+                of: 1,
+                furthest: None,
+            })
         })
     }
 

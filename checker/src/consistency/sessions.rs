@@ -11,6 +11,7 @@ use rustc_hash::FxHashMap;
 
 use super::causality::{self, Event};
 use super::finding::Known;
+use crate::budget::{Budget, Spent};
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Action, Key, Op, ProcessId};
 use crate::ledger::{observed, written};
@@ -43,14 +44,22 @@ pub(super) fn all(known: &Known<'_>) -> Option<Counterexample> {
 }
 
 /// A read that misses a write on which its session depends. The four guarantees must hold individually.
-pub(super) fn across_keys(known: &Known<'_>) -> Option<Counterexample> {
+pub(super) fn across_keys(known: &Known<'_>, budget: &Budget) -> Result<Option<Counterexample>, Spent> {
     let (events, version) = (events(known), |at: u32| known.ledger.version(known.ledger.op(at)));
     let check = |read, write| match version(read) < version(write) {
-        true => ControlFlow::Break((read, write)),
+        true => ControlFlow::Break(Ok((read, write))),
         false => ControlFlow::Continue(()),
     };
-    let (read, write) =
-        causality::each_required_write(&events, |_| ControlFlow::Continue(()), check).break_value()?;
+    let spend = |steps| match budget.spend_steps(steps, 0) {
+        Ok(()) => ControlFlow::Continue(()),
+        Err(spent) => ControlFlow::Break(Err(spent)),
+    };
+    let Some((read, write)) = causality::each_required_write(&events, spend, check)
+        .break_value()
+        .transpose()?
+    else {
+        return Ok(None);
+    };
     let path = causality::path(&events, write, read);
     let name = |at: &u32| {
         let op = known.ledger.op(*at);
@@ -62,7 +71,12 @@ pub(super) fn across_keys(known: &Known<'_>) -> Option<Counterexample> {
         name(&write),
         Vec::from_iter(path[1..path.len() - 1].iter().map(name)).join(", then ")
     );
-    Some(known.violation(AnomalyClass::SessionOrderViolation, read, &path, reason))
+    Ok(Some(known.violation(
+        AnomalyClass::SessionOrderViolation,
+        read,
+        &path,
+        reason,
+    )))
 }
 
 /// The dependencies among the operations whose versions are known.
