@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use nix::Result;
 use nix::errno::Errno;
 use nix::libc;
+use nix::sys::ptrace;
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::unistd::Pid;
 
@@ -61,6 +62,10 @@ impl Sockets {
     pub(super) fn observe(&mut self, tracee: Tracee) -> Result<()> {
         let registers = tracee.registers()?;
         let continues = matches!(tracee::result(registers.rax), Err(Errno::ENOSYS | Errno::EINTR));
+        if tracee::result(registers.rax) == Err(Errno::EINTR) {
+            // This stop may have replaced that of an interruption, at which the call is restarted.
+            ptrace::interrupt(tracee.0)?;
+        }
         if !continues
             || self
                 .0

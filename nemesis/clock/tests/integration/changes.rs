@@ -36,6 +36,11 @@ fn a_socket_timeout_does_not_end_early_when_the_clock_slows_down() {
 }
 
 #[test]
+fn changes_of_the_rate_do_not_interrupt_a_socket_call() {
+    assert_follows("restarts", 100.0);
+}
+
+#[test]
 fn file_times_agree_with_the_clock_and_do_not_change_with_it() {
     assert_follows("files", 1.0);
 }

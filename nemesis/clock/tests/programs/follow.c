@@ -141,6 +141,20 @@ static void sockets(void) {
     CHECK(read(pair[0], pair, 1) == -1 && errno == EAGAIN && now(CLOCK_MONOTONIC) - start >= HOUR);
 }
 
+// Each change interrupts the only thread, to arm its timer again. It must not notice that.
+static void restarts(void) {
+    int pair[2];
+    CHECK(socketpair(AF_UNIX, SOCK_STREAM, 0, pair) == 0);
+    CHECK(setsockopt(pair[0], SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){30 * 86400, 0}, sizeof(struct timeval)) == 0);
+    if (!fork()) {
+        for (int rate = 100; rate >= 60; rate -= 10)
+            sleep(1000), printf("rate %d\n", rate);
+        _exit(write(pair[1], "", 1) != 1);
+    }
+    timer_file(CLOCK_MONOTONIC, now(CLOCK_MONOTONIC) + YEAR, YEAR);
+    CHECK(read(pair[0], pair, 1) == 1);
+}
+
 static long modified(const char *name) {
     struct stat about;
     CHECK(stat(name, &about) == 0);
@@ -164,13 +178,13 @@ static void files(void) {
 }
 
 int main(int count, char **arguments) {
-    const char *names[] = {"rates", "jumps", "paused", "sockets", "files"};
-    void (*scenarios[])(void) = {rates, jumps, paused, sockets, files};
+    const char *names[] = {"rates", "jumps", "paused", "sockets", "restarts", "files"};
+    void (*scenarios[])(void) = {rates, jumps, paused, sockets, restarts, files};
     sigset_t set;
     sigemptyset(&set), sigaddset(&set, SIGALRM), sigaddset(&set, SIGUSR1);
     sigprocmask(SIG_BLOCK, &set, 0);
     setlinebuf(stdout);
-    for (int i = 0; i < 5; i++)
+    for (int i = 0; i < 6; i++)
         if (count == 2 && !strcmp(arguments[1], names[i]))
             return scenarios[i](), 0;
     return 2;
