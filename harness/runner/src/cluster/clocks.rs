@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use splitbrain_clock::Clock;
 use splitbrain_nemesis::network::Namespace;
 use splitbrain_nemesis::process::{ClockControl, find_faketime};
+use splitbrain_nemesis::schedule::FaultVariant;
 use splitbrain_nemesis::schedule::{DRIFT, FaultKind};
 use splitbrain_reports::assessment::Limit;
 use splitbrain_systems::Clocks;
@@ -69,6 +70,18 @@ pub(crate) fn io_uring_limit() -> Option<Limit> {
     );
     let advice = "also run at --speed 1 without clock faults".to_owned();
     (!programs.is_empty()).then(|| Limit::of_configuration("io-uring", detail, Some(advice)))
+}
+
+/// The limit of a run that stalls a virtual clock. Converting all socket timeouts at that rate would disable them.
+pub(crate) fn stall_limit(test: &Test) -> Option<Limit> {
+    let stalls = test
+        .schedule
+        .events
+        .iter()
+        .any(|it| it.variant == FaultVariant::leader_stalls());
+    let detail = "socket timeouts do not follow a stalled clock: those set before the stall run in real time, and those set \
+                  during it stay 100 times as long";
+    (stalls && test.skews_virtual_clocks()).then(|| Limit::of_configuration("stalled-sockets", detail, None))
 }
 
 pub(crate) fn no_faketime() -> Failure {

@@ -293,6 +293,7 @@ impl<'a> Conclusion<'a> {
         all.splice(0..0, limits::of_test(test));
         all.extend(self.leases.as_ref().and_then(|it| it.limit(test)));
         all.extend(clocks::io_uring_limit());
+        all.extend(clocks::stall_limit(test));
         if self.recorded.after.weights != test.weights() {
             all.push(Limit::of_configuration(
                 "cas",
