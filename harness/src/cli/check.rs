@@ -10,6 +10,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Warning;
 use splitbrain_isolation::Level;
 use splitbrain_reports::results::ClaimVerdict;
+use splitbrain_runner::verdict::evidence::FINAL_READS;
 
 use super::check_assessment;
 use super::check_modes::{Claims, OWN_CLAIMS, judge_modes};
@@ -25,6 +26,7 @@ use crate::output;
 use crate::report::redraw::read_results;
 use crate::report::responders;
 use crate::store::RunFolder;
+
 use crate::workload::Model;
 
 /// What `check --help` ends with.
@@ -368,8 +370,22 @@ impl Checked {
             None
         };
         // A run without results has observed nothing.
-        let results = RunFolder::open(directory).and_then(|run| read_results(&run));
-        check_assessment::add_run(&mut report.assessment, results.unwrap_or_default(), excuse);
+        let results = RunFolder::open(directory)
+            .and_then(|run| read_results(&run))
+            .unwrap_or_default();
+        // A user's rule about the whole history may rely on the final operations, as one about a drained queue does.
+        let is_premature = matches!(self.model, Model::Custom(_))
+            && results
+                .claims
+                .iter()
+                .all(|it| it.verdict == ClaimVerdict::Unknown)
+            && results
+                .evidence
+                .iter()
+                .any(|it| it.name == FINAL_READS && !it.met);
+        let excuse =
+            excuse.or_else(|| is_premature.then(|| "the run did not finish its final operations".to_owned()));
+        check_assessment::add_run(&mut report.assessment, results, excuse);
         let of_history =
             std::mem::replace(&mut report.verdict, check_assessment::verdict(&report.assessment));
         if of_history == report.verdict {
