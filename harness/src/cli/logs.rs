@@ -28,7 +28,7 @@ pub(super) struct LogsArgs {
     /// Directory of a run
     #[arg(default_value = "store/latest")]
     run: PathBuf,
-    /// Show from 5 s before to 1 s after `violation` (the first anomaly) or a time
+    /// Show from 5 s before to 1 s after `violation` (the first anomaly) or a time. The range begins earlier if the summary names an earlier fault
     #[arg(long, value_name = "violation|TIME")]
     around: Option<String>,
     /// Begin at this time since the start of the run, such as 12.5s
@@ -95,10 +95,14 @@ pub(super) fn logs(args: &LogsArgs) -> Result<Exit> {
         time => time_ns(time),
     });
     let around = around.transpose().map_err(Failure::Usage)?;
-    let from = args
-        .from
-        .or(around.map(|at| at.saturating_sub(BEFORE_NS)))
-        .unwrap_or(0);
+    let named = results
+        .iter()
+        .filter(|_| args.around.as_deref() == Some("violation"));
+    let named = named.flat_map(|results| cause::named_faults(&cause::stored(&run), results));
+    let starts = named
+        .map(|fault| fault.felt_ns().start)
+        .chain(around.map(|at| at.saturating_sub(BEFORE_NS)));
+    let from = args.from.or(starts.min()).unwrap_or(0);
     let to = args
         .to
         .or(around.map(|at| at.saturating_add(AFTER_NS)))

@@ -41,6 +41,23 @@ pub fn stored(run: &RunFolder) -> Cause {
     serde_json::from_str(&json).unwrap_or_default()
 }
 
+/// The faults that an explanation names for its anomaly.
+#[must_use]
+pub fn named_faults<'a>(cause: &Cause, results: &'a RunResults) -> Vec<&'a FaultRecord> {
+    let Some(end_ns) = cause.anomaly_ns else {
+        return Vec::new();
+    };
+    let is_listed = |fault: &&FaultRecord| {
+        describe(fault, end_ns).iter().any(|own| {
+            cause
+                .events
+                .iter()
+                .any(|it| (it.time, &it.source) == (own.time, &own.source))
+        })
+    };
+    results.faults.iter().filter(is_listed).collect()
+}
+
 /// When a node went down permanently, if it did.
 pub(crate) fn exit_ns(name: &str, nemesis: &[NemesisEvent]) -> Option<u64> {
     nemesis.iter().rev().find_map(|event| match event {
