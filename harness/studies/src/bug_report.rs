@@ -116,7 +116,8 @@ fn confirmed(folder: &RunFolder) -> Option<(u64, u64)> {
     let text = fs::read(folder.path().join("shrunk.json")).ok()?;
     let shrunk: serde_json::Value = parse_json(&text)?;
     let again = &shrunk["again"];
-    Some((again["failed"].as_u64()?, again["of"].as_u64()?)).filter(|(_, runs)| *runs > 0)
+    Some((again["failed"].as_u64()?, again["of"].as_u64()?))
+        .filter(|(_, runs)| *runs > 0 && shrunk["is_smaller"] != false)
 }
 
 fn report(test: &Test, results: &RunResults, claim: &Claim, extras: &Extras) -> String {

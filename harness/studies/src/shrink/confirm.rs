@@ -296,7 +296,12 @@ mod tests {
             "x".to_owned(),
             vec![lost.clone()],
         );
-        let measured = bench.measure("whole", &whole, &[Bug::Shown(vec![lost])]);
+        let measured = bench.measure(
+            "whole",
+            &whole,
+            &[Bug::Shown(vec![lost])],
+            crate::shrink::measure::Goal::Rate,
+        );
         let measured = measured.ok().flatten()?;
         let times = rule::tries_for(measured.tally.rate());
         let mut trials = Trials::new(bench, measured.bug, times, measured.best, measured.tally, false);

@@ -19,28 +19,41 @@ const REST_MS: u64 = 1_000;
 pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
     let schedule = &stored.test.schedule;
     let has_triggers = schedule.triggers().next().is_some();
-    let Some(run) = RunFolder::open(&stored.path).ok().filter(|_| !has_triggers && schedule.repeat.is_none()) else {
+    let Some(run) = RunFolder::open(&stored.path)
+        .ok()
+        .filter(|_| !has_triggers && schedule.repeat.is_none())
+    else {
         return Vec::new();
     };
     let named = cause::named_faults(&cause::stored(&run), &stored.results);
     let is_named = |place: &usize| named.iter().any(|fault| fault.id == schedule.events[*place].id);
     let places = Vec::from_iter((0..schedule.events.len()).filter(is_named));
-    let seen_ms = Target::all(&stored.results).first().and_then(|it| it.seen_ms(&stored.results, schedule));
+    let seen_ms = Target::all(&stored.results)
+        .first()
+        .and_then(|it| it.seen_ms(&stored.results, schedule));
     of(&Setup::new(&stored.test, schedule.clone()), &places, seen_ms)
 }
 
 fn of(whole: &Setup, named: &[usize], seen_ms: Option<u64>) -> Vec<(String, Setup)> {
     let (timeline, rest_ms) = (whole.timeline(), whole.stretched_ms(REST_MS));
-    let is_shorter = |less: &Timeline| 10 * less.time_limit.as_millis() <= 9 * timeline.time_limit.as_millis();
+    let is_shorter =
+        |less: &Timeline| 10 * less.time_limit.as_millis() <= 9 * timeline.time_limit.as_millis();
     let mut candidates = Vec::new();
     if !named.is_empty() {
-        let alone = timeline.only(named).closed_up(Quiet { head_ms: rest_ms, gap_ms: rest_ms, tail_ms: rest_ms });
+        let alone = timeline.only(named).closed_up(Quiet {
+            head_ms: rest_ms,
+            gap_ms: rest_ms,
+            tail_ms: rest_ms,
+        });
         let numbers = Vec::from_iter(named.iter().map(usize::to_string)).join(", ");
         let what = format!("the faults that the summary names (number {numbers})");
         let setup = whole.with_timeline(alone.clone());
         candidates.extend(is_shorter(&alone).then(|| (what.clone(), setup.clone())));
         if named.len() < timeline.schedule.events.len() {
-            candidates.push((format!("{what}, repeated {REPETITIONS} times"), setup.repeated(REPETITIONS)));
+            candidates.push((
+                format!("{what}, repeated {REPETITIONS} times"),
+                setup.repeated(REPETITIONS),
+            ));
         }
     }
     let prefix = seen_ms.map(|ms| timeline.cut_off((ms + rest_ms).next_multiple_of(100)));
@@ -65,7 +78,13 @@ mod tests {
         let candidates = of(&whole, &[2], Some(fault.stop_ms));
         let [once, repeated, prefix] = [0, 1, 2].map(|at| candidates[at].1.test());
         assert_eq!([once, repeated].map(|it| it.schedule.events.len()), [1, 4]);
-        assert_eq!((once.schedule.events[0].variant, once.schedule.events[0].duration()), (fault.variant, fault.duration()));
+        assert_eq!(
+            (
+                once.schedule.events[0].variant,
+                once.schedule.events[0].duration()
+            ),
+            (fault.variant, fault.duration())
+        );
         assert!(prefix.time_limit.as_millis() <= fault.stop_ms + 1_100);
         assert!(of(&whole, &[], None).is_empty());
     }

@@ -8,8 +8,8 @@ use super::record::{End, Other, Shrunk, Size};
 use super::rule;
 use super::stored::Stored;
 use super::target::Target;
-use super::tidy;
 use super::trial::Trials;
+use super::{Origin, tidy};
 use crate::executor::retention::{move_run, update_paths};
 use crate::failure::Result;
 use crate::output;
@@ -26,7 +26,7 @@ const RECORD: &str = "shrunk.json";
 pub(super) struct Found {
     pub(super) trials: Trials,
     pub(super) end: End,
-    pub(super) same_nodes: bool,
+    pub(super) origin: Origin,
 }
 
 /// Makes the smallest run one of its own, in `folder`.
@@ -89,14 +89,12 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         after: Size::of(test, &trials.best.results, run),
         repetitions: test.schedule.repeat.filter(|times| times.get() > 1),
         whole: trials.whole,
-        same_nodes: found.same_nodes,
+        same_nodes: found.origin == Origin::SameNodes,
+        from_diagnosis: found.origin == Origin::Diagnosis,
         times: trials.times,
         miss: rule::miss(trials.whole.rate(), trials.times),
         again: trials.fresh.unwrap_or(trials.whole),
-        is_smaller: Some(
-            trials.fresh.is_some()
-                || test.schedule.once().events.len() < stored.test.schedule.once().events.len(),
-        ),
+        is_smaller: Some(trials.fresh.is_some() || found.origin == Origin::Diagnosis),
         end: found.end,
         runs: trials.bench.player.runs(),
         seconds: trials.bench.player.elapsed().as_secs_f64(),

@@ -13,6 +13,17 @@ use crate::failure::Failure;
 
 /// How often the whole is run.
 pub(super) const MEASURED: u32 = 3;
+/// So many failures in a row are as much evidence as the confirmation of a result needs.
+const RELIABLE_RUNS: u32 = 6;
+
+/// What a measurement is to establish.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Goal {
+    /// How often a run fails.
+    Rate,
+    /// That it fails almost always, so that it can replace the original without measuring that.
+    Reliable,
+}
 
 /// A bug of the whole that showed again.
 pub(super) struct Measured {
@@ -39,15 +50,25 @@ impl Bench {
         what: &str,
         setup: &Setup,
         bugs: &[Bug],
+        goal: Goal,
     ) -> Result<Option<Measured>, Stop> {
         let (mut step, mut failed) = (empty_step(what), Vec::new());
-        let measured = self.run_whole(setup, bugs, &mut step, &mut failed);
+        let measured = self.run_whole(setup, bugs, goal, &mut step, &mut failed);
         self.progress.counted(&step, self.player.runs());
         let of = step.tally.of;
         self.steps.push(step);
         let chosen = match measured {
             Ok(()) => choose(bugs, &mut failed, of),
             Err(_) => None,
+        };
+        // The budget may have ended the measurement early.
+        let is_enough = |tally: Tally| goal == Goal::Rate || tally.failed == tally.of && tally.of >= MEASURED;
+        let chosen = match chosen {
+            Some(weak) if !is_enough(weak.tally) => {
+                failed.push(weak.best);
+                None
+            }
+            chosen => chosen,
         };
         let bug = chosen.as_ref().map(|chosen| &chosen.bug);
         self.discard(bug);
@@ -63,13 +84,20 @@ impl Bench {
         &mut self,
         setup: &Setup,
         bugs: &[Bug],
+        goal: Goal,
         step: &mut Step,
         failed: &mut Vec<Best>,
     ) -> Result<(), Stop> {
         let arguments = self.player.arguments(setup, &self.name).map_err(Stop::Failed)?;
         let (each, left) = (self.player.estimate(setup), self.player.left());
-        self.progress.trying(&step.change, MEASURED, each, left);
-        for _ in 0..MEASURED {
+        let runs = if goal == Goal::Rate {
+            MEASURED
+        } else {
+            RELIABLE_RUNS
+        };
+        self.progress.trying(&step.change, runs, each, left);
+        // One pass rules a candidate out, because the next one or the original is then the cheaper way.
+        while step.tally.of < runs && (goal == Goal::Rate || step.tally.failed == step.tally.of) {
             let is_same = match self.run(setup, &arguments, Duration::ZERO, step) {
                 Ok(Shown::Broken(results, folder)) => {
                     // Which kind of violation it was is looked at when all have ended.

@@ -19,6 +19,7 @@ pub mod target;
 
 mod bug;
 mod confirm;
+mod diagnosis;
 mod episodes;
 mod leave;
 mod measure;
@@ -40,7 +41,7 @@ use splitbrain_nemesis::schedule::Schedule;
 use self::bug::Bug;
 pub(crate) use self::episodes::REST_MS;
 use self::leave::{Found, leave};
-use self::measure::Measured;
+use self::measure::{Goal, Measured};
 use self::player::{Player, Stop};
 use self::progress::Progress;
 use self::record::End;
@@ -205,7 +206,7 @@ fn look(
         }
         Err(Stop::Failed(failure)) => return Err(failure),
     };
-    let Whole { measured, same_nodes } = whole;
+    let Whole { measured, origin } = whole;
     let Measured {
         bug,
         varies,
@@ -227,11 +228,7 @@ fn look(
     let mut trials = Trials::new(bench, bug, times, best, tally, options.keep_nodes);
     let (end, failure) = try_smaller(&mut trials);
     trials.bench.progress.finish();
-    let found = Found {
-        trials,
-        end,
-        same_nodes,
-    };
+    let found = Found { trials, end, origin };
     let shrunk = leave(stored, folder, &found)?;
     output::print(&match options.json {
         true => serde_json::to_string(&shrunk).expect("a record is plain data") + "\n",
@@ -266,7 +263,17 @@ fn try_smaller(trials: &mut Trials) -> (End, Option<Failure>) {
 /// The whole as it fails again.
 struct Whole {
     measured: Measured,
-    same_nodes: bool,
+    origin: Origin,
+}
+
+/// The test from which the reductions start.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Original,
+    /// The original, with faults at the nodes that it targeted.
+    SameNodes,
+    /// A part of the original.
+    Diagnosis,
 }
 
 /// Measures the run at each speed, until it fails in most of its repetitions.
@@ -329,6 +336,26 @@ fn measure(
     if options.any_anomaly {
         bugs = bugs.iter().map(Bug::of_any_kind).collect();
     }
+    if !options.same_nodes {
+        for (what, setup) in diagnosis::candidates(stored) {
+            // Half of the budget is kept for the original run, and for shrinking.
+            let player = &bench.player;
+            if player.elapsed() + 2 * player.estimate(&setup) > player.left() {
+                continue;
+            }
+            match bench.measure(&what, &setup, &bugs, Goal::Reliable) {
+                Ok(Some(measured)) => {
+                    return Ok(Some(Whole {
+                        measured,
+                        origin: Origin::Diagnosis,
+                    }));
+                }
+                // A fault may name a node that only an earlier one adds.
+                Ok(None) | Err(Stop::Budget | Stop::Failed(Failure::Input(_))) => {}
+                Err(stop) => return Err(stop),
+            }
+        }
+    }
     let mut ways: Vec<_> = ways
         .into_iter()
         .map(|(schedule, same_nodes, what)| {
@@ -361,7 +388,7 @@ fn measure(
         if is_episode && player.elapsed() + 2 * player.estimate(&setup) > player.left() {
             continue;
         }
-        let measured = match bench.measure(&what, &setup, &bugs) {
+        let measured = match bench.measure(&what, &setup, &bugs, Goal::Rate) {
             Ok(Some(measured)) => measured,
             Ok(None) => continue,
             // An episode may name a node that only an earlier fault adds.
@@ -370,8 +397,16 @@ fn measure(
             Err(stop) => return Err(stop),
         };
         let is_reliable = !has_episodes || measured.is_reliable();
-        let whole = Whole { measured, same_nodes };
-        let unused = if is_reliable || best.is_none() {
+        let is_better = best
+            .as_ref()
+            .is_none_or(|it| it.measured.tally.rate() < measured.tally.rate());
+        let origin = match same_nodes {
+            true => Origin::SameNodes,
+            false if is_episode => Origin::Diagnosis,
+            false => Origin::Original,
+        };
+        let whole = Whole { measured, origin };
+        let unused = if is_better {
             best.replace(whole)
         } else {
             Some(whole)
@@ -444,7 +479,7 @@ mod tests {
                     folder: store.path().join(speed.to_string()),
                 },
             },
-            same_nodes: false,
+            origin: Origin::Original,
         };
         // The failures at speeds 5 and 1. `None` is the end of the budget.
         for (failures, expected) in [

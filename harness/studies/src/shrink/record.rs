@@ -190,10 +190,13 @@ pub struct Shrunk {
     /// How often the smallest run repeats the faults in `after`, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repetitions: Option<NonZeroU32>,
-    /// How often the run failed again before any reduction: as it was, or as the repeated episode that `steps` names.
+    /// How often the run failed again before any reduction: as it was, or as the part of it that `steps` names.
     pub whole: Tally,
     /// Whether faults strike the very nodes that the run's struck.
     pub(crate) same_nodes: bool,
+    /// Whether `whole` was measured with only a part of the run.
+    #[serde(default)]
+    pub(crate) from_diagnosis: bool,
     /// Tries of a round; a smaller run must fail in each of two.
     pub times: u32,
     /// How likely a smaller run that fails as often as the whole was missed.
@@ -273,6 +276,13 @@ impl Shrunk {
 
     /// In a sentence, for the notes of the run.
     pub(super) fn note(&self) -> String {
+        if self.is_smaller == Some(false) {
+            return format!(
+                "a repetition of {}, which could not be shrunk; it failed again in {} runs",
+                self.from.display(),
+                self.again
+            );
+        }
         let (was, is) = (&self.before, &self.after);
         format!(
             "shrunk from {}: {} -> {} faults, {} -> {} ms of load, {} -> {} nodes, {} -> {} client threads, \

@@ -12,6 +12,7 @@
 //! Of many that are tried some fail twice by luck all the same. So what was taken must stand: it is run afresh until the
 //! odds are fifty to one that it fails as often as the whole, and not half as often (the sequential probability ratio test:
 //! Wald, "Sequential Tests of Statistical Hypotheses", 1945). Where the whole always failed, that takes six failures in a row.
+//! Its observed rate must also be at least that of the whole, or 90 %.
 
 use serde::{Deserialize, Serialize};
 
@@ -121,7 +122,7 @@ pub fn stands(whole: Tally, fresh: Tally) -> Option<bool> {
     let (often, seldom) = (as_often(whole), too_seldom(whole));
     let (failed, passed) = (f64::from(fresh.failed), f64::from(fresh.of - fresh.failed));
     let odds = (often / seldom).powf(failed) * ((1.0 - often) / (1.0 - seldom)).powf(passed);
-    if odds >= ODDS {
+    if odds >= ODDS && failed >= often * f64::from(fresh.of) {
         Some(true)
     } else if odds <= 1.0 / ODDS_AGAINST || fresh.of >= FRESH_MAX {
         Some(false)

@@ -66,6 +66,11 @@ impl Setup {
         setup.test.nemesis = timeline.schedule.kinds();
         (setup.test.schedule, setup.test.time_limit) = (timeline.schedule, timeline.time_limit);
         match self.test.schedule.repeat {
+            // Without faults, the bug needs as much time to appear.
+            Some(_) if setup.test.schedule.events.is_empty() && !self.has_triggers() => {
+                setup.test.time_limit = self.test.time_limit;
+                setup
+            }
             Some(times) => setup.repeated(times),
             None => setup,
         }
@@ -87,9 +92,13 @@ impl Setup {
         self.test.schedule.repeat.is_some()
     }
 
+    pub(super) fn has_triggers(&self) -> bool {
+        self.test.schedule.triggers().next().is_some()
+    }
+
     /// The run that is confirmed and stored for this candidate.
     pub(super) fn as_result(&self) -> Self {
-        match self.test.schedule.repeat {
+        match self.test.schedule.repeat.filter(|_| self.has_triggers()) {
             Some(times) => self.repeated(times.saturating_mul(RESULT_REPEATS).min(REPEAT_MAX).max(times)),
             None => self.clone(),
         }
@@ -252,7 +261,7 @@ mod tests {
         let started = as_run(&result);
         assert_eq!(
             (started.schedule.events.len(), started.stop_on_violation),
-            (24, true)
+            (6, true)
         );
         assert_eq!(started.schedule, result.test().schedule);
     }

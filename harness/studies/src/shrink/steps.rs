@@ -44,7 +44,7 @@ const WORTH_SLOWER: f64 = 0.75;
 impl Trials {
     /// Makes the run smaller until nothing known does; whether that is so.
     pub(super) fn shrink(&mut self) -> Result<bool, Stop> {
-        if self.best.setup.is_repeated() {
+        if self.best.setup.is_repeated() && self.best.setup.has_triggers() {
             return self.shrink_repeated();
         }
         for _ in 0..ROUNDS_MAX {
@@ -111,7 +111,10 @@ impl Trials {
         let timeline = self.best.setup.timeline();
         let results = &self.best.results;
         let target = self.bug.shown_in(results);
-        let Some(seen_ms) = target.and_then(|target| target.seen_ms(results, &timeline.schedule)) else {
+        let Some(seen_ms) = target
+            .and_then(|target| target.seen_ms(results, &timeline.schedule))
+            .filter(|_| !self.best.setup.is_repeated())
+        else {
             return Ok(());
         };
         for margin_ms in MARGINS_MS {
@@ -136,7 +139,7 @@ impl Trials {
         let whole = self.best.setup.clone();
         let timeline = whole.timeline();
         ddmin(timeline.schedule.events.len(), |places| {
-            let was = self.best.setup.test().schedule.events.len();
+            let was = self.best.setup.timeline().schedule.events.len();
             let change = format!("faults {was} -> {}{}", places.len(), listed(places));
             self.fails(&change, &whole.with_timeline(timeline.only(places)))
         })?;
@@ -193,7 +196,7 @@ impl Trials {
         let was_ms = timeline.time_limit.as_millis();
         // Near the floor nothing is gained that would be worth runs.
         let least_ms = setup.stretched_ms(TIME_MIN_MS);
-        if was_ms <= 2 * least_ms {
+        if was_ms <= 2 * least_ms || setup.is_repeated() {
             return Ok(());
         }
         least(least_ms, was_ms, |ms| {
@@ -304,7 +307,7 @@ impl Trials {
 
     /// Each fault as short as may be.
     fn durations(&mut self) -> Result<(), Stop> {
-        for place in 0..self.best.setup.test().schedule.events.len() {
+        for place in 0..self.best.setup.timeline().schedule.events.len() {
             let setup = self.best.setup.clone();
             let timeline = setup.timeline();
             let was_ms = timeline.schedule.events[place].duration().as_millis() as u64;

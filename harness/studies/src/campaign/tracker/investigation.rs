@@ -268,7 +268,7 @@ impl Tonight<'_> {
             failed: tally.failed,
             runs: tally.of,
         };
-        if shrunk.repetitions.is_none() && !shrunk.same_nodes {
+        if !shrunk.from_diagnosis && shrunk.repetitions.is_none() && !shrunk.same_nodes {
             case.original.rate = rate(shrunk.whole);
         }
         let mut test = Reproducer::of_run(&shrunk.run, &target)?;
