@@ -131,7 +131,7 @@ impl Pool {
     /// Explains why a process cannot be used, with the end of its log.
     fn failure(&self, error: &io::Error) -> String {
         let log = std::fs::read(&self.log).unwrap_or_default();
-        let log = String::from_utf8_lossy(&log[log.len().saturating_sub(1024)..]);
+        let log = String::from_utf8_lossy(&log);
         let last = log.lines().rfind(|line| !line.trim().is_empty());
         let last = last
             .map(|line| format!(" ({})", transcript::excerpt(line.as_bytes())))

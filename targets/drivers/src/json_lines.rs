@@ -32,9 +32,6 @@ use crate::transcript;
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
 
-/// How much of a malformed response an error quotes.
-const SHOWN_BYTES_MAX: usize = 200;
-
 /// The action of a system that implements the request `transfer_leadership`.
 pub const TRANSFER_LEADERSHIP: Action = Action {
     name: "transfer-leadership",
@@ -193,10 +190,7 @@ pub(crate) fn decode_response(line: &[u8], body: &RequestBody<'_>, msg_id: u64) 
     if reply.is_err() && in_reply_to(line).is_some_and(|id| id < msg_id) {
         return Ok(None);
     }
-    let mut reply = reply.map_err(|error| {
-        let shown = String::from_utf8_lossy(&line[..line.len().min(SHOWN_BYTES_MAX)]);
-        invalid(format!("{error} in `{}`", shown.trim_end()))
-    })?;
+    let mut reply = reply.map_err(|error| invalid(format!("{error} in `{}`", transcript::excerpt(line))))?;
     // Maelstrom's way to say that a register holds nothing. That is an observation, and may be a false one.
     if let (RequestBody::Read { .. }, ReplyBody::Error { code, .. }) = (body, &reply.body)
         && *code == ErrorCode::KEY_DOES_NOT_EXIST

@@ -11,6 +11,8 @@ static KNOWN: RwLock<Vec<String>> = RwLock::new(Vec::new());
 
 /// A shorter line of a secret, such as a brace, may occur anywhere.
 const LINE_BYTES_MIN: usize = 8;
+/// A shorter beginning or end of a secret, such as the scheme of a URL, may occur anywhere too.
+const PART_BYTES_MIN: usize = 16;
 
 pub(crate) fn add(secret: &str) {
     // Logs are processed line by line.
@@ -53,14 +55,64 @@ pub fn known() -> Vec<String> {
     KNOWN.read().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
-/// Replaces each secret in a message.
+/// Replaces each secret in a message. Call it before the message is truncated or its white space is changed.
 #[must_use]
 pub fn redact(text: &str) -> Cow<'_, str> {
     let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
-    known
+    let text = known
         .iter()
-        .fold(text.into(), |text, secret| match text.contains(secret) {
+        .fold(Cow::from(text), |text, secret| match text.contains(secret) {
             true => text.replace(secret, MASK).into(),
             false => text,
-        })
+        });
+    known
+        .iter()
+        .fold(text, |text, secret| mask_truncated(text, secret))
+}
+
+/// Replaces the beginnings and the ends of a secret. Servers truncate their messages, and logs are read only in part.
+fn mask_truncated<'a>(mut text: Cow<'a, str>, secret: &str) -> Cow<'a, str> {
+    fn common_bytes(one: impl Iterator<Item = char>, other: impl Iterator<Item = char>) -> usize {
+        let common = one.zip(other).take_while(|(one, other)| one == other);
+        common.map(|(one, _)| one.len_utf8()).sum()
+    }
+    if secret.len() <= PART_BYTES_MIN {
+        return text;
+    }
+    // Each replacement shortens the text.
+    let head = &secret[..secret.ceil_char_boundary(PART_BYTES_MIN)];
+    while let Some(start) = text.find(head) {
+        let end = start + common_bytes(text[start..].chars(), secret.chars());
+        text.to_mut().replace_range(start..end, MASK);
+    }
+    let tail = &secret[secret.floor_char_boundary(secret.len() - PART_BYTES_MIN)..];
+    while let Some(end) = text.rfind(tail).map(|start| start + tail.len()) {
+        let start = end - common_bytes(text[..end].chars().rev(), secret.chars().rev());
+        text.to_mut().replace_range(start..end, MASK);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::transcript::excerpt;
+
+    #[test]
+    fn a_secret_that_others_have_truncated_is_masked() {
+        let secret = "0123456789abcdeféghijklmnopqrstüvwxyz";
+        add(secret);
+        let (head, tail) = (&secret[..20], &secret[10..]);
+        assert_eq!(redact(&format!("{tail} and {head}…")), "[secret] and [secret]…");
+        assert_eq!(redact("0123456789 is too common"), "0123456789 is too common");
+    }
+
+    #[test]
+    fn an_excerpt_has_no_part_of_a_secret_wherever_it_ends() {
+        add("QQ  ZZ");
+        for offset in 280..310 {
+            let shown = excerpt(format!("{}QQ  ZZ", ".".repeat(offset)).as_bytes());
+            assert!(!shown.contains(['Q', 'Z']), "{shown}");
+        }
+    }
 }

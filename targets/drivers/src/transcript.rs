@@ -42,13 +42,14 @@ pub fn received(text: impl FnOnce() -> String) {
     let _ = LINES.try_with(|lines| lines.borrow_mut().push(format!("< {}", redact(&text()))));
 }
 
-/// The beginning of a response, on one line, for an error message.
+/// The beginning of a response, on one line and without secrets, for an error message.
 pub(crate) fn excerpt(bytes: &[u8]) -> String {
     const BYTES_MAX: usize = 300;
-    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(BYTES_MAX)]);
-    let words: Vec<&str> = text
+    let text = String::from_utf8_lossy(bytes);
+    let text = redact(&text);
+    let words: Vec<&str> = text[..text.floor_char_boundary(BYTES_MAX)]
         .split(|c: char| c.is_whitespace() || c.is_control())
         .filter(|word| !word.is_empty())
         .collect();
-    words.join(" ") + if bytes.len() > BYTES_MAX { "…" } else { "" }
+    words.join(" ") + if text.len() > BYTES_MAX { "…" } else { "" }
 }

@@ -390,7 +390,10 @@ impl Supervisor<'_> {
             fs::write(self.dir.join(TEMPLATES), files)?;
         }
         for task in plan.before_start.iter().filter(|_| is_first) {
-            self.wait_for(&format!("the set-up command `{:.60}`", task.words.join(" ")))?;
+            // Only whole words are shown, because a truncated secret might not be masked.
+            let prefixes = (1..=task.words.len()).map(|count| task.words[..count].join(" "));
+            let shown = prefixes.reduce(|shown, longer| if longer.len() <= 60 { longer } else { shown });
+            self.wait_for(&format!("the set-up command `{}`", shown.unwrap_or_default()))?;
             loop {
                 let mut child = self.spawn(task)?;
                 while self.container.is_some() && child.try_wait()?.is_none() {

@@ -1,5 +1,6 @@
 //! Wrapping text to the width of a terminal.
 
+use splitbrain_drivers::secrets::redact;
 pub(super) use textwrap::core::display_width as visible_width;
 use textwrap::{Options, WordSplitter};
 
@@ -21,13 +22,14 @@ pub fn paragraph(text: &str, indent: usize, width: usize) -> String {
     format!("{}{}\n", " ".repeat(indent), lines.replace('\n', &rest))
 }
 
-/// The text, cut off after three lines' worth of characters.
+/// The text without secrets, cut off after three lines' worth of characters.
 #[must_use]
 pub fn shortened(text: &str) -> String {
     const CHARS_MAX: usize = 240;
+    let text = redact(text);
     match text.char_indices().nth(CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
+        None => text.into_owned(),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
+use splitbrain_drivers::secrets::redact;
 use splitbrain_reports::assertions::{Assertion, Status, Violation};
 
 use crate::output::normalized;
@@ -129,7 +130,8 @@ impl Ledger {
         };
         if taken.is_none() {
             self.doubt(format!(
-                "a line of SDK output is not a valid message: {line:.120}"
+                "a line of SDK output is not a valid message: {:.120}",
+                redact(line)
             ));
         }
     }
@@ -191,7 +193,9 @@ impl Ledger {
                 } else {
                     "no details".to_owned()
                 };
-                self.fail(kind, id, &|| violation(format!("{details:.DETAILS_CHARS_MAX$}")));
+                self.fail(kind, id, &|| {
+                    violation(format!("{:.DETAILS_CHARS_MAX$}", redact(&details)))
+                });
             }
             Some(false) => {
                 assertion.failures += 1;

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use splitbrain_drivers::secrets::redact;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::last_lines;
 use splitbrain_reports::assertions::Violation;
@@ -137,8 +138,13 @@ impl<'a> Watcher<'a> {
                         .iter()
                         .filter(|pattern| pattern.is_match(line))
                     {
-                        let violation =
-                            || context.violation(*node, format!("{line:.DETAILS_CHARS_MAX$}"), &node_logs);
+                        let violation = || {
+                            context.violation(
+                                *node,
+                                format!("{:.DETAILS_CHARS_MAX$}", redact(line)),
+                                &node_logs,
+                            )
+                        };
                         ledger.forbid(pattern.as_str(), line, &violation);
                     }
                 });

@@ -14,6 +14,7 @@ use nix::unistd::Pid;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use splitbrain_clock::real;
+use splitbrain_drivers::secrets::redact;
 use splitbrain_systems::Task;
 
 /// The time limit of a request for an operation.
@@ -168,7 +169,7 @@ impl Process {
                 (Some(error), _) => format!("`{kind}` failed\n{error}"),
                 (None, Ok(response)) => return Ok(response),
                 (None, Err(error)) => {
-                    let line = self.line.trim_end();
+                    let line = redact(self.line.trim_end());
                     format!("its response to `{kind}` is `{line:.200}`: {error}; {PROTOCOL}")
                 }
             },

@@ -124,7 +124,7 @@ impl Config {
                 let request = command(&[&"SENTINEL", &"get-master-addr-by-name", &sentinel.master]);
                 match accepted(directory.ask(request).await?)? {
                     Frame::Array(address) if address.len() == 2 => {
-                        Some(format!("{}:{}", address[0], address[1]))
+                        Some(format!("{}:{}", address[0].text(), address[1].text()))
                     }
                     _ => return Err(unknown_master(&sentinel.master)),
                 }
@@ -163,8 +163,8 @@ impl Config {
                 return Err(unknown_master(&sentinel.master));
             };
             let count = |name: &str| {
-                let pair = fields.chunks_exact(2).find(|pair| pair[0].to_string() == name);
-                pair.and_then(|pair| pair[1].to_string().parse().ok())
+                let pair = fields.chunks_exact(2).find(|pair| pair[0].text() == name);
+                pair.and_then(|pair| pair[1].text().parse().ok())
                     .unwrap_or(0_usize)
             };
             if count("num-slaves") < replicas || count("num-other-sentinels") + 1 < addrs.len() {

@@ -25,6 +25,16 @@ pub(super) enum Frame {
     Array(Vec<Frame>),
 }
 
+impl Frame {
+    /// Its value. What it displays is an excerpt, in which secrets are masked.
+    pub(super) fn text(&self) -> String {
+        match self {
+            Self::Text(text) => text.clone(),
+            other => other.to_string(),
+        }
+    }
+}
+
 impl fmt::Display for Frame {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
