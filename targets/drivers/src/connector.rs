@@ -11,11 +11,11 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use crate::settings::{External, Host, SettingError, Settings, Table};
+use crate::settings::{Host, SettingError, Settings, Table};
 use crate::stream::Stream;
 use crate::tls::{self, Tls};
 
@@ -58,8 +58,8 @@ pub(crate) struct Connector {
     tls: Option<Arc<Tls>>,
     /// `None` if the driver has no settings that could be wrong.
     ports: Option<Arc<Ports>>,
-    /// The host names of nodes outside the sandbox.
-    hosts: BTreeMap<SocketAddr, String>,
+    /// The host names of nodes outside the sandbox. The address that a name had at the start of the run identifies its node.
+    hosts: BTreeMap<IpAddr, String>,
 }
 
 type Ports = Mutex<BTreeMap<u16, Arc<Port>>>;
@@ -79,8 +79,8 @@ impl Connector {
     /// The connector for another table that may have the key `tls`.
     pub(crate) fn read(table: &Table<'_>, settings: &Settings<'_>) -> Result<Self, SettingError> {
         let named = |host: &Host| {
-            let External { host: name, port, .. } = host.external()?;
-            name.parse::<IpAddr>().is_err().then_some((host.addr(port), name))
+            let name = host.external()?.host;
+            name.parse::<IpAddr>().is_err().then_some((host.ip, name))
         };
         Ok(Self {
             tls: Tls::read(table, settings)?.map(Arc::new),
@@ -89,10 +89,16 @@ impl Connector {
         })
     }
 
+    /// Stops it from trying a handshake with a plain port, which a small program would take for a malformed request.
+    pub(crate) fn without_probes(mut self) -> Self {
+        self.ports.take_if(|_| self.tls.is_none());
+        self
+    }
+
     /// The `Host` header for a server. A load balancer may route by it, and expects no default port.
     pub(crate) fn authority(&self, addr: SocketAddr) -> String {
         let default_port = if self.tls.is_some() { 443 } else { 80 };
-        match self.hosts.get(&addr) {
+        match self.hosts.get(&addr.ip()) {
             Some(name) if addr.port() == default_port => name.clone(),
             Some(name) => format!("{name}:{}", addr.port()),
             None => addr.to_string(),
@@ -103,29 +109,49 @@ impl Connector {
         self.tls.as_deref()
     }
 
+    /// The current addresses of a node, in the order in which to try them. A node that restarts, as a pod does, may get another.
+    pub(crate) async fn resolve(&self, addr: SocketAddr) -> io::Result<Vec<SocketAddr>> {
+        let Some(name) = self.hosts.get(&addr.ip()) else {
+            return Ok(vec![addr]);
+        };
+        // The former address is no fallback, because it may belong to another server by now.
+        let found = lookup_host((name.as_str(), addr.port())).await;
+        let found = found.map_err(|error| io::Error::other(format!("cannot resolve {name}: {error}")))?;
+        let mut found: Vec<SocketAddr> = found.collect();
+        // The first address and its family are known to be reachable.
+        found.sort_by_key(|other| (*other != addr, other.is_ipv4() != addr.is_ipv4()));
+        Ok(found)
+    }
+
+    /// Opens a TCP connection.
+    pub(crate) async fn dial(&self, addr: SocketAddr) -> io::Result<TcpStream> {
+        let socket = TcpStream::connect(&*self.resolve(addr).await?).await?;
+        socket.set_nodelay(true)?;
+        Ok(socket)
+    }
+
     /// Connects, for a protocol that begins with the TLS handshake if there is one.
     pub(crate) async fn connect(&self, addr: SocketAddr) -> io::Result<Stream> {
         if self.tls.is_some() {
-            return self.secure(dial(addr).await?).await;
+            return self.secure(self.dial(addr).await?, addr).await;
         }
         let port = self.new_port(addr);
         if let Some(port) = &port
             && port.silent.load(Ordering::Relaxed) >= SILENT_MAX
         {
-            if speaks_tls(addr).await {
+            if self.speaks_tls(addr).await {
                 return Err(rejected(format!("{addr} accepts only TLS; {}", tls::ENABLE)));
             }
             port.silent.store(0, Ordering::Relaxed);
         }
-        Ok(Stream::plain(dial(addr).await?, port))
+        Ok(Stream::plain(self.dial(addr).await?, port))
     }
 
-    /// Performs the handshake on an open connection, unless TLS is off.
-    pub(crate) async fn secure(&self, socket: TcpStream) -> io::Result<Stream> {
+    /// Performs the handshake on an open connection to the node at `addr`, unless TLS is off.
+    pub(crate) async fn secure(&self, socket: TcpStream, addr: SocketAddr) -> io::Result<Stream> {
         let Some(tls) = &self.tls else {
             return Ok(Stream::plain(socket, None));
         };
-        let addr = socket.peer_addr()?;
         let handshake = TlsConnector::from(tls.config()?).connect(tls.name_of(addr.ip()), socket);
         let port = self.new_port(addr);
         let secured = match port {
@@ -162,18 +188,11 @@ impl Connector {
         let port = ports.entry(addr.port()).or_default();
         (!port.has_responded.load(Ordering::Relaxed)).then(|| Arc::clone(port))
     }
-}
 
-/// Opens a TCP connection.
-pub(crate) async fn dial(addr: SocketAddr) -> io::Result<TcpStream> {
-    let socket = TcpStream::connect(addr).await?;
-    socket.set_nodelay(true)?;
-    Ok(socket)
-}
-
-async fn speaks_tls(addr: SocketAddr) -> bool {
-    let connector = TlsConnector::from(Arc::clone(&tls::UNVERIFIED));
-    let handshake = async { connector.connect(addr.ip().into(), dial(addr).await?).await };
-    let result = timeout(FIRST_HANDSHAKE, handshake).await;
-    result.is_ok_and(|result| result.err().is_none_or(|error| tls::explain(&error).is_some()))
+    async fn speaks_tls(&self, addr: SocketAddr) -> bool {
+        let connector = TlsConnector::from(Arc::clone(&tls::UNVERIFIED));
+        let handshake = async { connector.connect(addr.ip().into(), self.dial(addr).await?).await };
+        let result = timeout(FIRST_HANDSHAKE, handshake).await;
+        result.is_ok_and(|result| result.err().is_none_or(|error| tls::explain(&error).is_some()))
+    }
 }

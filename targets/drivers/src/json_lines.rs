@@ -54,10 +54,8 @@ impl Driver for JsonLines {
 
     fn configure(&self, settings: &Settings<'_>) -> Result<Option<Box<dyn Driver>>, SettingError> {
         settings.table.only(&["tls"])?;
-        // Without TLS there is no probe for it, which a small program would take for a malformed request.
-        let connector = Some(Connector::new(settings)?).filter(|connector| connector.tls().is_some());
         Ok(Some(Box::new(Over {
-            connector: connector.unwrap_or(Connector::PLAIN),
+            connector: Connector::new(settings)?.without_probes(),
             key_prefix: settings.hosts.key_prefix(),
         })))
     }

@@ -16,7 +16,7 @@ use super::wire::{Said, next};
 use super::{CLUSTER, Nats};
 use crate::call::{Call, Completion};
 use crate::client::{is_malformed, malformed};
-use crate::connector::{dial, rejected};
+use crate::connector::rejected;
 use crate::driver::{Connection, Endpoint, LateResponse};
 use crate::late::{Late, linger};
 use crate::optimistic::Lost;
@@ -72,7 +72,7 @@ impl NatsConn {
     }
 
     async fn open(driver: &Nats, addr: SocketAddr, dest: NodeId) -> io::Result<Self> {
-        let (mut socket, mut received) = (dial(addr).await?, Vec::new());
+        let (mut socket, mut received) = (driver.connector.dial(addr).await?, Vec::new());
         // The server sends INFO before the TLS handshake.
         let info: Info = loop {
             match next(&mut received).map_err(io::Error::other)? {
@@ -91,7 +91,7 @@ impl NatsConn {
             _ => {}
         }
         let mut conn = Self {
-            stream: driver.connector.secure(socket).await?,
+            stream: driver.connector.secure(socket, addr).await?,
             received,
             inbox: String::new(),
             asked: 0,

@@ -217,9 +217,11 @@ async fn open(account: &Account, uses_database: bool, addr: SocketAddr) -> io::R
     const DENIED: [u16; 9] = [1044, 1045, 1129, 1130, 1698, 1862, 3118, 4150, 4151];
     const INSECURE_TRANSPORT: u16 = 3159;
     let tls = account.connector.tls().map(|tls| ssl_options(tls, addr));
+    let resolved = account.connector.resolve(addr).await?;
     let options = OptsBuilder::default()
         .ssl_opts(tls.transpose()?)
         .ip_or_hostname(addr.ip().to_string())
+        .resolved_ips(Some(Vec::from_iter(resolved.iter().map(SocketAddr::ip))))
         .tcp_port(addr.port())
         .user(Some(&*account.user))
         .pass(account.password.as_deref())

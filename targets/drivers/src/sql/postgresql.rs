@@ -15,7 +15,7 @@ use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement
 use super::transaction::{Session, Trouble, complete};
 use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, in_table, isolation_level};
 use crate::call::{Call, Completion};
-use crate::connector::{dial, rejected, rejection};
+use crate::connector::{rejected, rejection};
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
 use crate::padding::Padding;
 use crate::settings::{SettingError, Settings};
@@ -153,7 +153,7 @@ impl fmt::Debug for PostgreSqlConn {
 /// Logs in. Whoever drops what is returned closes the connection at once.
 async fn open(account: &Account, addr: SocketAddr) -> io::Result<(Client, JoinSet<()>)> {
     const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
-    let mut socket = dial(addr).await?;
+    let mut socket = account.connector.dial(addr).await?;
     if account.connector.tls().is_some() {
         socket.write_all(&SSL_REQUEST).await?;
         match socket.read_u8().await? {
@@ -168,7 +168,7 @@ async fn open(account: &Account, addr: SocketAddr) -> io::Result<(Client, JoinSe
         }
     }
     // The library does not know that the stream may be secure.
-    let stream = account.connector.secure(socket).await?;
+    let stream = account.connector.secure(socket, addr).await?;
     let mut config = Config::new();
     config
         .user(&*account.user)
