@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::aws_lc_rs::default_provider;
@@ -26,8 +26,8 @@ pub(crate) const DISABLE: &str = "remove `tls` from [client], or correct `port`"
 #[derive(Debug)]
 pub(crate) struct Tls {
     /// The authorities to trust. Without it, those of the host and `throwaway_ca`.
-    pub(crate) ca: Option<PathBuf>,
-    pub(crate) throwaway_ca: Option<PathBuf>,
+    ca: Option<PathBuf>,
+    throwaway_ca: Option<PathBuf>,
     /// The client's certificate chain and its key.
     pub(crate) identity: Option<(PathBuf, PathBuf)>,
     pub(crate) verifies: bool,
@@ -35,6 +35,8 @@ pub(crate) struct Tls {
     names: BTreeMap<IpAddr, ServerName<'static>>,
     /// The files are read at the first connection, because a server or a set-up command may create them.
     config: Mutex<Option<Arc<ClientConfig>>>,
+    /// The certificates that `config` trusts.
+    authorities: OnceLock<Vec<CertificateDer<'static>>>,
 }
 
 impl Tls {
@@ -52,6 +54,7 @@ impl Tls {
             verifies: true,
             names: BTreeMap::new(),
             config: Mutex::default(),
+            authorities: OnceLock::new(),
         };
         for host in &settings.hosts.0 {
             let stated = keys
@@ -93,6 +96,12 @@ impl Tls {
         }
     }
 
+    /// The trusted certificates, for a library that performs the handshake itself.
+    pub(crate) fn authorities(&self) -> io::Result<&[CertificateDer<'static>]> {
+        self.config()?;
+        Ok(self.authorities.get().map_or(&[], Vec::as_slice))
+    }
+
     fn load(&self) -> io::Result<ClientConfig> {
         let builder = match self.verifies {
             true => builder().with_root_certificates(self.roots()?),
@@ -112,20 +121,26 @@ impl Tls {
 
     fn roots(&self) -> io::Result<RootCertStore> {
         let mut roots = RootCertStore::empty();
-        if let Some(ca) = &self.ca {
-            for certificate in certificates("ca", ca)? {
+        let authorities = if let Some(ca) = &self.ca {
+            let stated = certificates("ca", ca)?;
+            for certificate in &stated {
                 roots
-                    .add(certificate)
+                    .add(certificate.clone())
                     .map_err(|error| unusable("ca", ca, &error))?;
             }
-            return Ok(roots);
-        }
-        let throwaway = self
-            .throwaway_ca
-            .iter()
-            .filter_map(|ca| certificates("ca", ca).ok());
-        roots.add_parsable_certificates(throwaway.flatten());
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            stated
+        } else {
+            let throwaway = self
+                .throwaway_ca
+                .iter()
+                .filter_map(|ca| certificates("ca", ca).ok());
+            let all = throwaway
+                .flatten()
+                .chain(rustls_native_certs::load_native_certs().certs);
+            all.filter(|certificate| roots.add(certificate.clone()).is_ok())
+                .collect()
+        };
+        self.authorities.get_or_init(|| authorities);
         Ok(roots)
     }
 }

@@ -197,16 +197,17 @@ pub(super) struct MariaDbConn {
 
 /// The handshake is in the middle of the login, so the library performs it, with the settings of the shared connector.
 fn ssl_options(tls: &Tls, addr: SocketAddr) -> io::Result<SslOpts> {
-    // This names a file that cannot be used.
-    tls.config()?;
-    let ca = tls
-        .ca
-        .clone()
-        .or(tls.throwaway_ca.clone().filter(|ca| ca.exists()));
+    let authorities = tls.authorities()?;
+    if tls.verifies && authorities.is_empty() {
+        return Err(rejected(
+            "the host trusts no certificate authority; set `tls.ca` in [client]",
+        ));
+    }
     let identity = tls.identity.clone();
     Ok(SslOpts::default()
-        .with_root_certs(ca.into_iter().map(Into::into).collect())
-        .with_disable_built_in_roots(tls.ca.is_some())
+        .with_root_certs(authorities.iter().map(|der| der.to_vec().into()).collect())
+        // The library needs some authority even if it verifies nothing.
+        .with_disable_built_in_roots(tls.verifies)
         .with_client_identity(identity.map(|(cert, key)| ClientIdentity::new(cert.into(), key.into())))
         .with_danger_tls_hostname_override(Some(tls.name_of(addr.ip()).to_str().into_owned()))
         .with_danger_accept_invalid_certs(!tls.verifies))
