@@ -4,7 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 use splitbrain_consensus::NodeId;
 use splitbrain_service::objects::{Content, Kind, Step};
 use splitbrain_service::wire::ErrorCode;
@@ -38,7 +41,9 @@ pub(super) struct MongoClient {
 
 impl MongoClient {
     pub(super) fn new(config: Arc<Config>, at: Endpoint, client: &str) -> Self {
-        let id = format!("{client:\0<16.16}");
+        // A server remembers the last transaction number of a session. On an existing cluster, the collection names the run.
+        let hash = Sha256::digest(format!("{} {client}", config.collection));
+        let id = format!("{:.16}", STANDARD.encode(hash));
         Self {
             config,
             at,
