@@ -23,9 +23,13 @@ class Client(splitbrain.Store):
             raise OSError(f"HTTP {response.status}")
         return content
 
-    def read(self, key: int, read_mode: str) -> int | None:
+    def read(self, key: int, read_mode: str) -> int | str | None:
         content = self.request("GET", key)
-        return None if content is None else int(content)
+        try:
+            return None if content is None else int(content)
+        except ValueError:
+            # An exception would only fail the read. A damaged value must be reported.
+            return repr(content)
 
     def write(self, key: int, value: int) -> None:
         self.request("PUT", key, str(value))

@@ -106,8 +106,8 @@ class Violation:
 class Store:
     """The operations of a system. Override those that it has."""
 
-    def read(self, key: int, read_mode: str) -> int | None:
-        """Returns the value of a register, or None if it was never written."""
+    def read(self, key: int, read_mode: str) -> int | str | None:
+        """Returns the value of a register, None if it was never written, or its text if it is damaged."""
         raise Unsupported("read")
 
     def write(self, key: int, value: int) -> None:

@@ -10,6 +10,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_postgres::error::SqlState;
+use tokio_postgres::types::{FromSql, Type};
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement};
 
 use super::transaction::{Session, Trouble, complete};
@@ -272,6 +273,19 @@ impl Connection for PostgreSqlConn {
     }
 }
 
+/// A text column that may be damaged. Invalid UTF-8 must be reported as a value, not as a failed statement.
+struct LossyText(String);
+
+impl FromSql<'_> for LossyText {
+    fn from_sql(_: &Type, bytes: &[u8]) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
+        Ok(Self(String::from_utf8_lossy(bytes).into_owned()))
+    }
+
+    fn accepts(column: &Type) -> bool {
+        <&str>::accepts(column)
+    }
+}
+
 impl Session for PostgreSqlConn {
     fn padding(&self) -> Padding {
         self.padding
@@ -286,7 +300,8 @@ impl Session for PostgreSqlConn {
         transcript::sent(|| format!("SELECT the row {name}"));
         let row = self.client.query_opt(&self.read, &[&name]).await;
         let held = row.and_then(|row| row.map(|row| row.try_get(0)).transpose());
-        held.map_err(|error| trouble(&error))
+        held.map(|held| held.map(|LossyText(text)| text))
+            .map_err(|error| trouble(&error))
     }
 
     async fn write(&mut self, name: &str, text: &str) -> Result<(), Trouble> {

@@ -139,7 +139,13 @@ async fn serve(
                 .await?[..]
             {
                 [Content::Number(value)] => Some(value),
-                _ => None,
+                [Content::Nothing] => None,
+                _ => {
+                    return Err(Unserved::new(
+                        MALFORMED,
+                        "a register holds a list, which no client writes",
+                    ));
+                }
             };
             Ok(ReplyBody::ReadOk { value, version })
         }
