@@ -221,17 +221,21 @@ impl PostgreSqlConn {
                 let prepared = client.prepare(&in_table(&account.table, text)).await;
                 prepared.map_err(|error| refused(&error))
             };
-            Ok::<_, io::Error>(Self {
-                read: prepare("SELECT held FROM objects WHERE name = $1").await?,
-                write: prepare(
-                    "INSERT INTO objects VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET held = excluded.held",
-                )
-                .await?,
-                append: prepare(
+            // Together, they take one round trip.
+            let (read, write, append) = tokio::try_join!(
+                prepare("SELECT held FROM objects WHERE name = $1"),
+                prepare(
+                    "INSERT INTO objects VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET held = excluded.held"
+                ),
+                prepare(
                     "INSERT INTO objects VALUES ($1, $2) \
-                     ON CONFLICT (name) DO UPDATE SET held = objects.held || excluded.held",
-                )
-                .await?,
+                     ON CONFLICT (name) DO UPDATE SET held = objects.held || excluded.held"
+                ),
+            )?;
+            Ok::<_, io::Error>(Self {
+                read,
+                write,
+                append,
                 client,
                 padding: account.padding,
                 dest: to.node,
