@@ -3,13 +3,12 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use hyper::Uri;
 use serde_json::Value;
 use splitbrain_service::objects::{Content, Kind, Step};
 use splitbrain_service::wire::ErrorCode;
 
-use super::Config;
 use super::mapping::{Received, as_integer};
+use super::{Config, redirect};
 use crate::client::{Client, Context, before_write, malformed, unsupported};
 use crate::driver::Endpoint;
 use crate::http_client::{HttpClient, Request, Response};
@@ -49,6 +48,7 @@ impl DeclaredClient {
     /// Returns the response, and whether it followed a redirect.
     async fn send(&mut self, mut request: Request) -> Result<(Response, bool), Lost> {
         request.headers.extend(self.config.authorization.clone());
+        let scheme = self.config.connector.tls().map_or("http", |_| "https");
         let mut client = &mut self.own;
         for redirects in 0..=REDIRECTS_MAX {
             let (response, mut addr) = match client.send(&request).await {
@@ -60,7 +60,9 @@ impl DeclaredClient {
             let location = response
                 .header("location")
                 .filter(|_| REDIRECTS.contains(&response.status));
-            let Some(location) = location.and_then(|location| location.parse::<Uri>().ok()) else {
+            let Some(location) =
+                location.and_then(|location| redirect::resolve(scheme, &request.target, location))
+            else {
                 return Ok((response, redirects > 0));
             };
             if let Some(host) = location.host() {

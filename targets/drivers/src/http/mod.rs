@@ -2,6 +2,7 @@
 
 mod client;
 pub(crate) mod mapping;
+mod redirect;
 
 use std::collections::BTreeMap;
 use std::io;
