@@ -9,7 +9,7 @@ use splitbrain_service::wire::ErrorCode;
 
 use super::mapping::{Received, as_integer};
 use super::{Config, redirect};
-use crate::client::{Client, Context, before_write, malformed, unsupported};
+use crate::client::{Client, Context, UNAUTHORIZED, before_write, malformed, unsupported};
 use crate::driver::Endpoint;
 use crate::http_client::{HttpClient, Request, Response};
 use crate::optimistic::Lost;
@@ -52,7 +52,7 @@ impl DeclaredClient {
         let mut client = &mut self.own;
         for redirects in 0..=REDIRECTS_MAX {
             let (response, mut addr) = match client.send(&request).await {
-                Err((code, text)) if redirects > 0 && code.is_definite() => {
+                Err((code, text)) if redirects > 0 && (code.is_definite() || code == UNAUTHORIZED) => {
                     return Err(after_redirect(&text));
                 }
                 response => (response?, client.addr),
