@@ -1,7 +1,11 @@
-"""A server of registers that outlives runs, and prints its port. With the argument `shared`, it ignores their prefixes."""
+"""A server of registers that outlives runs, and prints its port. With the argument `shared`, it ignores their prefixes.
+
+With `distant`, the first request of each connection takes 0.7 s, as a login in another region does.
+"""
 
 import socket
 import sys
+import time
 from collections import defaultdict
 
 import splitbrain
@@ -18,9 +22,14 @@ class Registers(splitbrain.Store):
         self.values[key] = value
 
 
+def connect(node):
+    time.sleep(0.7 if "distant" in sys.argv else 0)
+    return stores[node.prefix]
+
+
 stores = defaultdict(Registers)
 with socket.create_server(("127.0.0.1", 0)) as probe:
     port = probe.getsockname()[1]
-store = Registers() if "shared" in sys.argv else lambda node: stores[node.prefix]
+store = Registers() if "shared" in sys.argv else connect
 print(port, flush=True)
 splitbrain.serve(store, "127.0.0.1", port)

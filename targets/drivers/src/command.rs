@@ -344,11 +344,19 @@ impl Driver for ClientProgram {
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        json_lines::status(&mut *self.status_connection(of).await?, STATUS_TIMEOUT).await
+        json_lines::status(
+            &mut *self.status_connection(of).await?,
+            of.timeout.max(STATUS_TIMEOUT),
+        )
+        .await
     }
 
     async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        json_lines::leaderless_status(&mut *self.status_connection(of).await?, STATUS_TIMEOUT).await
+        json_lines::leaderless_status(
+            &mut *self.status_connection(of).await?,
+            of.timeout.max(STATUS_TIMEOUT),
+        )
+        .await
     }
 
     /// Waits until the program starts and responds to a status request, even with an error.
@@ -362,7 +370,7 @@ impl Driver for ClientProgram {
     }
 }
 
-/// A client library may have to discover the cluster for a status request, so it gets more time than a server.
+/// A client library may have to discover the cluster for a status request, so it gets at least this long.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A `setup` cannot be tried again after a timeout, so it gets the time of this many attempts.

@@ -26,5 +26,6 @@ pub(crate) mod recovery;
 pub(crate) mod replicas;
 pub(crate) mod restarts;
 pub(crate) mod sdk;
+mod status_timeout;
 pub(crate) mod supervisor;
 pub(crate) mod view;

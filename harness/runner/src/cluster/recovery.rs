@@ -177,7 +177,8 @@ pub(crate) async fn recover(
 /// for the regular status requests. The second value is set for a rejection.
 async fn doubt(view: &View, cluster: &Cluster, system: &dyn System) -> Option<(String, bool)> {
     for at in cluster.initial_members() {
-        match ask(cluster.driver(), view.has_leader, *at, PROBE_INTERVAL).await {
+        let limit = PROBE_INTERVAL.max(2 * view.status_timeout(at));
+        match ask(cluster.driver(), view.has_leader, *at, limit).await {
             Err(StatusError::Rejected(why)) => {
                 return Some((format!("the driver cannot use {}: {why}", at.id), true));
             }

@@ -17,6 +17,7 @@ use tokio::time;
 
 use super::nodes::{Cluster, node_of};
 use super::replicas::{Comparison, Digests};
+use super::status_timeout::StatusTimeout;
 use super::supervisor;
 use crate::history::Clock;
 use crate::history::NemesisLog;
@@ -29,8 +30,6 @@ const POLL_INTERVAL_SUPERVISED: Duration = Duration::from_millis(250);
 const POLL_INTERVAL_AT_START: Duration = Duration::from_millis(10);
 /// The same while a fault waits for its moment.
 const POLL_INTERVAL_CLOSELY: Duration = Duration::from_millis(5);
-/// How long a node may take to say where it stands. A loaded node may well need some time.
-const POLL_PATIENCE: Duration = Duration::from_millis(500);
 
 /// A node counts as blocked once a transaction has been in doubt there for so many milliseconds: far longer than a commit takes.
 const BLOCKED_MS: u64 = 100;
@@ -81,6 +80,7 @@ pub(crate) struct NodeView {
     in_doubt_ms: Option<u64>,
     /// Whether it runs no server, or one that has not joined the cluster. Neither clients nor status requests go there.
     is_outside: bool,
+    status_timeout: StatusTimeout,
 }
 
 /// What the leader of the latest term said last.
@@ -150,6 +150,7 @@ impl View {
             caught_up: None,
             in_doubt_ms: None,
             is_outside: false,
+            status_timeout: StatusTimeout::INITIAL,
         };
         let nodes = names.iter().map(fresh).collect();
         Arc::new(Self {
@@ -166,6 +167,11 @@ impl View {
 
     pub(crate) fn nodes(&self) -> MutexGuard<'_, Vec<NodeView>> {
         self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The time limit of the regular status requests to a node.
+    pub(crate) fn status_timeout(&self, at: &NodeAddrs) -> Duration {
+        self.nodes()[node_of(at).index()].status_timeout.limit()
     }
 
     pub(crate) fn set_outside(&self, node: Node, is_outside: bool) {
@@ -398,7 +404,7 @@ pub(crate) async fn watch(
         let asked_ns = clock.now_ns();
         let (found, status) = match view.is_outside(index) {
             true => (Some((Standing::Down, None)), None),
-            false => look(Arc::clone(&cluster), system, at).await,
+            false => look(Arc::clone(&cluster), &view, at).await,
         };
         view.note(index, status);
         // The role of a node that runs but does not respond is unknown.
@@ -449,21 +455,17 @@ pub(crate) async fn ask(
 }
 
 /// Where a node stands, `None` if it did not say, though it runs; and all that it said.
-async fn look(
-    cluster: Arc<Cluster>,
-    system: &dyn System,
-    at: NodeAddrs,
-) -> (Option<Found>, Option<NodeStatus>) {
+async fn look(cluster: Arc<Cluster>, view: &View, at: NodeAddrs) -> (Option<Found>, Option<NodeStatus>) {
     let has_clients = cluster.with_clients().contains(&at);
-    if has_clients
-        && let Ok(status) = ask(
-            cluster.driver(),
-            system.properties().has_leader,
-            at,
-            POLL_PATIENCE,
-        )
-        .await
-    {
+    let driver = cluster.driver();
+    let poll = async {
+        let began = Instant::now();
+        let status = ask(driver, view.has_leader, at, view.status_timeout(&at)).await;
+        let timeout = &mut view.nodes()[node_of(&at).index()].status_timeout;
+        timeout.record(began.elapsed(), status.is_ok());
+        status
+    };
+    if has_clients && let Ok(status) = poll.await {
         if status.role == Role::Leader && cluster.driver().routes_requests() {
             cluster.network().record_clients_at(node_of(&at));
         }

@@ -240,7 +240,7 @@ impl<'a> Stage<'a> {
                 .into_iter()
                 .map(|line| finding("nodes", Ok(line))),
         );
-        for (id, status) in statuses(&self.cluster, view.has_leader).await {
+        for (id, status) in statuses(&self.cluster, &view).await {
             let role = status.map(|status| {
                 if view.has_leader {
                     status.role.name()

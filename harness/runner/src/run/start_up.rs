@@ -20,7 +20,7 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::suite::Step;
 
-/// How long a node may take to respond to the status request that explains a failed start.
+/// The least time limit of the status request that explains a failed start.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// A server may reject a driver while it starts, as before it has created its accounts, but not for longer than this.
 pub(super) const REJECTION_LIMIT: Duration = Duration::from_secs(10);
@@ -91,7 +91,7 @@ impl Stage<'_> {
         let rejected = async {
             loop {
                 time::sleep(splitbrain_clock::real(REJECTION_LIMIT)).await;
-                let statuses = statuses(&cluster, view.has_leader).await;
+                let statuses = statuses(&cluster, view).await;
                 if let [(id, Err(error)), ..] = &statuses[..]
                     && statuses
                         .iter()
@@ -142,7 +142,7 @@ impl Stage<'_> {
             (false, _) => "not all nodes responded",
         };
         let mut problem = format!("{what} within {} s", self.scale.start_timeout().as_secs());
-        for (id, answer) in statuses(&self.cluster, has_leader).await {
+        for (id, answer) in statuses(&self.cluster, view).await {
             let id = Node(id.0);
             problem += &match answer {
                 Ok(status) if has_leader => format!("; {id} reports the role {}", status.role.name()),
@@ -166,11 +166,12 @@ impl Stage<'_> {
 /// The response of each node to a status request.
 pub(super) async fn statuses(
     cluster: &Cluster,
-    has_leader: bool,
+    view: &View,
 ) -> Vec<(NodeId, std::result::Result<NodeStatus, StatusError>)> {
     let (mut asked, driver) = (JoinSet::new(), cluster.driver());
     for at in cluster.initial_members().iter().copied() {
-        asked.spawn(async move { (at.id, ask(driver, has_leader, at, STATUS_TIMEOUT).await) });
+        let (has_leader, limit) = (view.has_leader, STATUS_TIMEOUT.max(view.status_timeout(&at)));
+        asked.spawn(async move { (at.id, ask(driver, has_leader, at, limit).await) });
     }
     let mut statuses = asked.join_all().await;
     statuses.sort_by_key(|(id, _)| *id);

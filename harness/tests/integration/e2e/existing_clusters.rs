@@ -111,6 +111,14 @@ impl Drop for Server {
 
 #[test]
 #[ignore = "needs python3; run make test-systems"]
+fn a_distant_server_becomes_ready() {
+    let server = Server::start("distant");
+    let run = "run system.toml --allow-external --time-limit 4s --op-timeout 5s --keys 4 --seed 1";
+    workspace(server.1, &[]).expect(run, 0);
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
 fn each_run_has_its_own_keys() {
     let run = "run system.toml --allow-external --time-limit 3s --op-timeout 5s --keys 4 --seed 1";
     let (prefixed, shared) = (Server::start("prefixed"), Server::start("shared"));
