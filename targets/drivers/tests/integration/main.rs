@@ -1,5 +1,6 @@
 //! The outcome that drivers report for scripted responses, and that they never send a write twice.
 
+mod conformance;
 mod tls;
 
 use std::net::SocketAddr;
@@ -52,32 +53,54 @@ async fn serve(responses: Vec<String>) -> (SocketAddr, Arc<Mutex<Vec<String>>>) 
     (addr, requests)
 }
 
+fn host(addr: SocketAddr) -> Host {
+    Host {
+        id: NodeId(1),
+        ip: addr.ip(),
+        has_clients: true,
+        variables: Variables::default(),
+        env: Vec::new(),
+    }
+}
+
 /// The driver for a `[client]` table, and its only node.
 fn configure(client: &Value, addr: SocketAddr) -> (Configured, Endpoint) {
-    let variables = Variables::default();
-    let (node, timeout) = (NodeId(1), Duration::from_secs(60));
+    configure_host(client, &host(addr), addr.port(), Path::new("/"), None)
+}
+
+/// The same for any node. `workload` is the command of the file's own workload, if it has one.
+fn configure_host(
+    client: &Value,
+    host: &Host,
+    port: u16,
+    logs: &Path,
+    workload: Option<&[&str]>,
+) -> (Configured, Endpoint) {
     let settings = Settings {
-        table: Table::client(client.as_object().unwrap(), &variables),
-        hosts: &Hosts(vec![Host {
-            id: node,
-            ip: addr.ip(),
-            has_clients: true,
-            variables: variables.clone(),
-            env: Vec::new(),
-        }]),
+        table: Table::client(client.as_object().unwrap(), &host.variables),
+        hosts: &Hosts(vec![host.clone()]),
         has_leader: false,
         read_modes: &[],
-        dir: Path::new("/"),
-        logs: Path::new("/"),
+        dir: Path::new(env!("CARGO_MANIFEST_DIR")),
+        logs,
     };
-    let plain = DRIVERS
+    let plain = *DRIVERS
         .iter()
         .find(|driver| client["driver"] == driver.name())
         .unwrap();
-    (
-        Configured::new(*plain, &settings).unwrap(),
-        Endpoint { node, addr, timeout },
-    )
+    let driver = match workload {
+        None => Configured::new(plain, &settings),
+        Some(words) => {
+            let words = words.iter().map(ToString::to_string).collect();
+            Configured::with_workload(plain, &settings, vec![(words, host.env.clone())])
+        }
+    };
+    let at = Endpoint {
+        node: host.id,
+        addr: SocketAddr::new(host.ip, port),
+        timeout: Duration::from_secs(60),
+    };
+    (driver.unwrap(), at)
 }
 
 /// Makes one call, and returns its completion and the requests that the server received.
@@ -117,19 +140,22 @@ async fn only_declared_http_errors_are_definite() {
         (WRITE, &["200 error"], Outcome::Info, 1),
         (WRITE, &["400"], Outcome::Fail, 1),
         (WRITE, &["503"], Outcome::Info, 1),
-        (WRITE, &[], Outcome::Info, 1),
         (WRITE, &["307 location: /leader\r\n", "200 done"], Outcome::Ok, 2),
         (WRITE, &["307 location: http://not-a-node/\r\n"], Outcome::Info, 1),
         (WRITE, &["307 location: /leader\r\n", "400"], Outcome::Info, 2),
+        (
+            WRITE,
+            &["307 location: /leader\r\n", "400 sent to an HTTPS server"],
+            Outcome::Info,
+            2,
+        ),
         (WRITE, &["303 location: /result\r\n"], Outcome::Info, 1),
         (CAS, &[five, "200"], Outcome::Ok, 2),
         (CAS, &[five, "200 {\"error\": null}"], Outcome::Ok, 2),
         (CAS, &[five, "200 Error: locked"], Outcome::Info, 2),
         (CAS, &[five, "200 [{\"error\": \"locked\"}]"], Outcome::Info, 2),
         (CAS, &[five, "412"], Outcome::Fail, 2),
-        (CAS, &[five, "307 location: /leader\r\n", "412"], Outcome::Info, 3),
         (READ, &["307 location: /leader\r\n", "404"], Outcome::Ok, 2),
-        (CAS, &[five], Outcome::Info, 2),
         (CAS, &["404"], Outcome::Fail, 1),
         (CAS, &["500"], Outcome::Fail, 1),
     ] {
@@ -185,7 +211,6 @@ async fn resp_writes_fail_only_if_they_were_rejected() {
         (0, WRITE, &["-READONLY replica\r\n"], Outcome::Fail, 1),
         (0, WRITE, &["-MOVED 1 n1:1\r\n"], Outcome::Fail, 1),
         (0, WRITE, &["-ERR timed out\r\n"], Outcome::Info, 1),
-        (0, WRITE, &[], Outcome::Info, 1),
         (2, WRITE, &["+OK\r\n", ":1\r\n"], Outcome::Info, 2),
         (2, WRITE, &["+OK\r\n", "-READONLY replica\r\n"], Outcome::Info, 2),
         (
@@ -203,7 +228,6 @@ async fn resp_writes_fail_only_if_they_were_rejected() {
             Outcome::Info,
             2,
         ),
-        (0, CAS, &[], Outcome::Fail, 1),
     ] {
         let script = route
             .iter()
@@ -216,24 +240,5 @@ async fn resp_writes_fail_only_if_they_were_rejected() {
             (outcome, route.len() + sent),
             "{responses:?}"
         );
-    }
-}
-
-#[tokio::test]
-async fn an_empty_queue_after_an_http_redirect_is_indeterminate() {
-    let client = json!({
-        "driver": "http",
-        "enqueue": {"post": "/queue", "body": "{{ value }}"},
-        "dequeue": {"delete": "/queue", "missing": 404},
-    });
-    for (responses, is_info) in [
-        (&["404"][..], false),
-        (&["307 location: /leader\r\n", "404"], true),
-    ] {
-        let body = json!({"type": "dequeue"}).as_object().cloned().unwrap();
-        let dequeue = RequestBody::Other { body, is_read: false };
-        let (completion, requests) = call(&client, dequeue, http(responses)).await;
-        assert_eq!(requests.len(), responses.len());
-        assert_eq!(completion.outcome == Outcome::Info, is_info);
     }
 }

@@ -1,11 +1,14 @@
 //! TLS and tokens, against small servers.
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, KeyUsagePurpose};
 use rustls::pki_types::PrivateKeyDer;
 use splitbrain_drivers::StatusError;
+use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsAcceptor;
 
 use super::*;
 
@@ -24,31 +27,57 @@ async fn respond_on(
     }
 }
 
-/// An HTTPS server whose certificate for `n1` expires in this year, and the file of its authority.
-async fn secure_server(year: i32) -> (SocketAddr, tempfile::NamedTempFile) {
-    let mut authority = CertificateParams::default();
-    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let ca = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
-    let (key, mut node) = (
-        KeyPair::generate().unwrap(),
-        CertificateParams::new(["n1".to_owned()]).unwrap(),
-    );
-    node.not_after = rcgen::date_time_ymd(year, 1, 1);
-    let chain = vec![node.signed_by(&key, &ca).unwrap().der().clone()];
-    let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
-    let config =
-        rustls::ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(chain, key);
-    let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config.unwrap()));
-    let (listener, file) = (
+/// An authority, and its certificate for `n1` and 127.0.0.1.
+pub(crate) struct Certificates {
+    /// It has `ca.pem`, `cert.pem` and `key.pem`.
+    pub(crate) dir: TempDir,
+    pub(crate) acceptor: TlsAcceptor,
+}
+
+impl Certificates {
+    /// The certificate expires in this year.
+    pub(crate) fn new(year: i32) -> Self {
+        let mut authority = CertificateParams::default();
+        authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        // OpenSSL is stricter than rustls about the name, the key usage and the key identifier.
+        authority.distinguished_name.push(DnType::CommonName, "authority");
+        authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+        let ca = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
+        let mut node = CertificateParams::new(["n1", "127.0.0.1"].map(String::from)).unwrap();
+        node.use_authority_key_identifier_extension = true;
+        node.not_after = rcgen::date_time_ymd(year, 1, 1);
+        let (key, dir) = (KeyPair::generate().unwrap(), tempfile::tempdir().unwrap());
+        let cert = node.signed_by(&key, &ca).unwrap();
+        for (name, text) in [
+            ("ca.pem", ca.pem()),
+            ("cert.pem", cert.pem()),
+            ("key.pem", key.serialize_pem()),
+        ] {
+            std::fs::write(dir.path().join(name), text).unwrap();
+        }
+        let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
+        let config =
+            rustls::ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+                .with_safe_default_protocol_versions()
+                .unwrap()
+                .with_no_client_auth()
+                .with_single_cert(vec![cert.der().clone()], key);
+        let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
+        Self { dir, acceptor }
+    }
+
+    pub(crate) fn ca(&self) -> PathBuf {
+        self.dir.path().join("ca.pem")
+    }
+}
+
+/// An HTTPS server whose certificate expires in this year.
+async fn secure_server(year: i32) -> (SocketAddr, Certificates) {
+    let (listener, certificates) = (
         TcpListener::bind("127.0.0.1:0").await.unwrap(),
-        tempfile::NamedTempFile::new().unwrap(),
+        Certificates::new(year),
     );
-    std::fs::write(&file, ca.pem()).unwrap();
-    let addr = listener.local_addr().unwrap();
+    let (addr, acceptor) = (listener.local_addr().unwrap(), certificates.acceptor.clone());
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             if let Ok(stream) = acceptor.accept(stream).await {
@@ -56,7 +85,7 @@ async fn secure_server(year: i32) -> (SocketAddr, tempfile::NamedTempFile) {
             }
         }
     });
-    (addr, file)
+    (addr, certificates)
 }
 
 /// The cause with which the status request of an etcd client is rejected, if it is.
@@ -71,23 +100,19 @@ async fn rejection(addr: SocketAddr, tls: Value) -> Option<String> {
 
 #[tokio::test]
 async fn certificates_are_verified_unless_the_file_opts_out() {
-    let ((addr, ca), (expired, expired_ca)) = (secure_server(3000).await, secure_server(2001).await);
-    assert_eq!(rejection(addr, json!({"ca": ca.path()})).await, None);
+    let ((addr, valid), (expired, old)) = (secure_server(3000).await, secure_server(2001).await);
+    assert_eq!(rejection(addr, json!({"ca": valid.ca()})).await, None);
     assert_eq!(rejection(expired, json!({"verify": false})).await, None);
     for (addr, tls, cause) in [
         (addr, json!(true), "its issuer is not trusted; set `tls.ca`"),
+        (addr, json!({"ca": old.ca()}), "its issuer is not trusted"),
         (
             addr,
-            json!({"ca": expired_ca.path()}),
-            "its issuer is not trusted",
-        ),
-        (
-            addr,
-            json!({"ca": ca.path(), "server-name": "other"}),
+            json!({"ca": valid.ca(), "server-name": "other"}),
             "set `tls.server-name`",
         ),
         (addr, json!({"ca": "/no/such/file"}), "cannot use /no/such/file"),
-        (expired, json!({"ca": expired_ca.path()}), "it has expired"),
+        (expired, json!({"ca": old.ca()}), "it has expired"),
         (addr, json!(false), "set `tls = true`"),
         (serve(http(&["400"])).await.0, json!(true), "remove `tls`"),
     ] {
