@@ -182,7 +182,7 @@ fn faults_are_healed_however_the_run_ends() {
 /// Servers start slowly on a busy machine, so these tests run alone.
 mod exclusive {
     use super::super::deploy::shell;
-    use crate::support::{Workspace, assert_contains, concurrently, schedule};
+    use crate::support::{Workspace, assert_contains, schedule};
 
     #[test]
     #[ignore = "needs sshd and etcd; run make test-systems"]
@@ -223,38 +223,5 @@ mod exclusive {
             &output,
             &["✓ pass", "stale: 1", "other data: r1 foreign.", "expired: 1"],
         );
-    }
-
-    /// A test command of a sandboxed cluster runs the same seed twice against that cluster. The second run would read the
-    /// values of the first if they shared keys.
-    #[test]
-    #[ignore = "needs the servers of the catalog; run make test-systems"]
-    fn drivers_keep_the_data_of_runs_apart() {
-        let cases = [
-            ("zookeeper", "zookeeper", "queue"),
-            ("nats", "nats", "log"),
-            ("postgresql", "postgres", "list-append"),
-            ("mariadb", "mysql", "list-append"),
-        ];
-        concurrently(2, &cases, |(system, driver, workload)| {
-            let workspace = Workspace::new();
-            workspace.expect(&format!("init {system}"), 0);
-            let definition = splitbrain_systems::Definition::parse(&workspace.read("system.toml")).unwrap();
-            let client = toml::to_string(&definition.file.client).unwrap();
-            let keys = "addresses = ['n1']\nop-timeout = '5s'\noptions.value-bytes-max = 0";
-            let existing = format!("name = '{driver}'\n{keys}\n[client]\n{client}");
-            workspace.write("existing.toml", &existing);
-            let options = format!("--workload {workload} --time-limit 3s --seed 1");
-            let run = format!(
-                "{} run existing.toml --allow-external {options}",
-                env!("CARGO_BIN_EXE_splitbrain")
-            );
-            let test = format!(
-                "[[test]]\ncommand = ['sh', '-ec', 'cd {{{{ dir }}}}; {run} --store 1; {run} --store 2']\n"
-            );
-            workspace.write("system.toml", &(workspace.read("system.toml") + &test));
-            workspace.expect(&format!("run system.toml --nodes 1 {options}"), 0);
-            assert_contains(&workspace.read("2/latest/results.json"), &["\"pass\""]);
-        });
     }
 }

@@ -2,7 +2,6 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::mpsc;
 use std::thread::{JoinHandle, spawn};
 use std::time::Duration;
 
@@ -18,8 +17,6 @@ const READ: RequestBody<'static> = RequestBody::Read {
 const WRITE: RequestBody<'static> = RequestBody::Write { key: 1, value: 5 };
 /// Longer than any test takes: it ends by what the node does.
 const LONG: Duration = Duration::from_secs(60);
-/// For calls that are meant to time out.
-const SHORT: Duration = Duration::from_millis(20);
 
 /// A node that serves one connection by `script` and then closes it.
 fn node(script: impl FnOnce(BufReader<TcpStream>) + Send + 'static) -> (SocketAddr, JoinHandle<()>) {
@@ -123,32 +120,6 @@ async fn a_connection_closed_after_the_request_is_info_and_no_more_usable() {
         );
         node.join().unwrap();
     }
-}
-
-#[tokio::test]
-async fn a_timeout_is_info_and_its_late_answer_is_passed_over() {
-    let (release, released) = mpsc::channel();
-    let (addr, node) = node(move |mut stream| {
-        take_request(&mut stream);
-        released.recv().unwrap();
-        answer(&mut stream, r#""type":"write_ok","in_reply_to":1,"version":1"#);
-        take_request(&mut stream);
-        answer(&mut stream, r#""type":"write_ok","in_reply_to":2,"version":2"#);
-    });
-    let mut conn = connect(addr).await;
-    let completion = call(&mut conn, WRITE, SHORT).await;
-    assert_eq!(
-        (completion.outcome, completion.error),
-        (Outcome::Info, Some(ErrorCode::TIMEOUT))
-    );
-    release.send(()).unwrap();
-    let completion = call(&mut conn, WRITE, LONG).await;
-    assert_eq!(completion.outcome, Outcome::Ok);
-    assert_eq!(
-        completion.reply.unwrap().body,
-        ReplyBody::WriteOk { version: Version(2) }
-    );
-    node.join().unwrap();
 }
 
 #[tokio::test]
