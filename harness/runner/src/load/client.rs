@@ -370,7 +370,9 @@ impl Client {
         if response.outcome == Outcome::Ok && !op.is_local() {
             load.served.count(op.action(), read_mode, node, invoked_ns);
             // A trigger that waits for the other nodes must not count a write that was routed to the faulty one.
-            let counts = op.effect != Effect::Reads && !load.is_avoided(self.session.server());
+            // The session itself may have moved to another node since.
+            let counts =
+                op.effect != Effect::Reads && !load.is_avoided(self.session.receiver(node).unwrap_or(node));
             if let Some(events) = load.events.get().filter(|_| counts) {
                 events.acknowledged(Node(node as u16 + 1));
             }
