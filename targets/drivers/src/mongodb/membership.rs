@@ -1,7 +1,10 @@
 //! Reconfiguring a replica set. A member's address is its `host`.
 
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 use async_trait::async_trait;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::Config;
 use super::wire::Link;
@@ -10,6 +13,44 @@ use crate::driver::Endpoint;
 use crate::membership::{Member, Membership};
 use crate::optimistic::Lost;
 use crate::status::StatusError;
+
+/// The entries of the removed members, by `host`. A member that returns gets its priority, votes and tags back.
+#[derive(Debug, Default)]
+pub(super) struct Removed(Mutex<BTreeMap<String, Value>>);
+
+impl Removed {
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<String, Value>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn add(&self, members: &mut Vec<Value>, member: &Member) {
+        // An earlier attempt may have succeeded.
+        if members.iter().all(|it| it["host"] != member.address) {
+            let entry = self.entries().get(&member.address).cloned();
+            members.push(entry.unwrap_or_else(|| json!({"_id": member.id.0, "host": member.address})));
+        }
+    }
+
+    fn remove(&self, members: &mut Vec<Value>, member: &Member) {
+        if let Some(index) = members.iter().position(|it| it["host"] == member.address) {
+            self.entries()
+                .insert(member.address.clone(), members.remove(index));
+        }
+    }
+}
+
+/// The next version of a configuration. `replSetReconfig` resets every field that is missing to its default.
+fn successor(mut config: Map<String, Value>, members: Vec<Value>) -> Map<String, Value> {
+    let version = config.get("version").and_then(Value::as_i64);
+    config.insert("version".to_owned(), version.map(|version| version + 1).into());
+    config.insert("members".to_owned(), members.into());
+    // The server sets these two itself.
+    config.remove("term");
+    if let Some(Value::Object(settings)) = config.get_mut("settings") {
+        settings.remove("replicaSetId");
+    }
+    config
+}
 
 async fn configuration(link: &mut Link) -> Result<Value, Lost> {
     let command = json!({"replSetGetConfig": 1, "$db": "admin"});
@@ -36,12 +77,7 @@ impl Config {
                 "the primary cannot remove itself, and has stepped down",
             ));
         }
-        let config = json!({
-            "_id": current["_id"],
-            "version": current["version"].as_i64().map(|version| version + 1),
-            "members": members,
-            "settings": self.replica_set,
-        });
+        let config = successor(current.as_object().cloned().unwrap_or_default(), members);
         let command = json!({"replSetReconfig": config, "$db": "admin"});
         link.succeed("replSetReconfig", &command).await.map(drop)
     }
@@ -66,17 +102,47 @@ impl Membership for Config {
     }
 
     async fn add(&self, at: Endpoint, member: &Member) -> Result<(), StatusError> {
-        // An earlier attempt may have succeeded.
-        let add = |members: &mut Vec<Value>| {
-            if members.iter().all(|it| it["host"] != member.address) {
-                members.push(json!({"_id": member.id.0, "host": member.address}));
-            }
-        };
+        let add = |members: &mut Vec<Value>| self.removed.add(members, member);
         within(at.timeout, self.reconfigure(at, member, add)).await
     }
 
     async fn remove(&self, at: Endpoint, member: &Member) -> Result<(), StatusError> {
-        let remove = |members: &mut Vec<Value>| members.retain(|it| it["host"] != member.address);
+        let remove = |members: &mut Vec<Value>| self.removed.remove(members, member);
         within(at.timeout, self.reconfigure(at, member, remove)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_consensus::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn a_member_that_leaves_and_returns_changes_only_the_version() {
+        let mut expected = json!({
+            "_id": "rs",
+            "version": 4,
+            "writeConcernMajorityJournalDefault": false,
+            "members": [
+                {"_id": 0, "host": "n1:27017"},
+                {"_id": 1, "host": "n2:27017", "priority": 0.5, "tags": {"zone": "b"}},
+            ],
+            "settings": {"chainingAllowed": false},
+        });
+        let mut config = expected.as_object().unwrap().clone();
+        config.insert("term".to_owned(), 3.into());
+        // An object ID is decoded as null.
+        config["settings"]["replicaSetId"] = Value::Null;
+        let (removed, member) = (Removed::default(), Member::new(NodeId(2), "n2:27017".to_owned()));
+        let edits = [Removed::remove, Removed::remove, Removed::add, Removed::add];
+        for (edit, count) in edits.into_iter().zip([1, 1, 2, 2]) {
+            let mut members = config["members"].as_array().unwrap().clone();
+            edit(&removed, &mut members, &member);
+            assert_eq!(members.len(), count);
+            config = successor(config, members);
+        }
+        expected["version"] = 8.into();
+        assert_eq!(Value::from(config), expected);
     }
 }

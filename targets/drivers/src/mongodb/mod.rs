@@ -58,6 +58,7 @@ pub const MONGODB: MongoDb = MongoDb(None);
 #[derive(Debug)]
 struct Config {
     hosts: Hosts,
+    removed: membership::Removed,
     connector: Connector,
     account: Option<Account>,
     database: String,
@@ -215,6 +216,7 @@ impl Driver for MongoDb {
             connector: Connector::new(settings)?,
             account: table.login()?.map(|login| Account::new(login, auth_database)),
             hosts: settings.hosts.clone(),
+            removed: membership::Removed::default(),
             collection: settings.hosts.key_prefix() + COLLECTION,
             database: table.text_or("database", "splitbrain")?,
             write_concern: json!({"w": w}),

@@ -50,6 +50,7 @@ async fn call(body: RequestBody<'_>, replica_set: Option<&str>) -> (Completion, 
     });
     let driver = MongoDb(Some(Arc::new(Config {
         hosts: Hosts(Vec::new()),
+        removed: membership::Removed::default(),
         connector: Connector::PLAIN,
         account: None,
         database: "test".to_owned(),
