@@ -95,7 +95,7 @@ impl Clock {
     }
 
     /// If a process has read the clock since its last change, by how many nanoseconds the wall clock was
-    /// ahead then.
+    /// ahead then. After a jump, a reading of the monotonic clock does not count.
     #[must_use]
     pub fn seen_skew(&self) -> Option<i64> {
         self.page().seen_skew()

@@ -54,6 +54,8 @@ pub(crate) struct Page {
     /// Written by the first process that reads the clock after a change.
     seen_sequence: AtomicI64,
     seen_skew: AtomicI64,
+    /// Whether the last change affected only the wall clock, so that a monotonic reading does not show it.
+    is_jump: AtomicI64,
     /// The lowest rate that the clock will have, or 0 if that is unknown.
     slowest_rate: AtomicI64,
     /// The length of `history`. It is 0 for the shared clock.
@@ -195,10 +197,12 @@ impl Page {
     /// Applies a change, which receives how far the monotonic clock is ahead. Changes must not be concurrent.
     fn change(&self, apply: impl FnOnce(i64)) {
         self.sequence.fetch_add(1, SeqCst);
-        let (correct, monotonic) = self.now();
+        let ((correct, monotonic), rate) = (self.now(), self.rate.load(SeqCst));
         self.changed_at.store(correct, SeqCst);
         self.monotonic.store(monotonic, SeqCst);
         apply(monotonic - correct);
+        self.is_jump
+            .store((self.rate.load(SeqCst) == rate).into(), SeqCst);
         if self.changes.load(SeqCst) > 0 {
             self.record();
         }

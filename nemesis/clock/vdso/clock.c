@@ -27,16 +27,17 @@ long host_now(enum kind kind) {
 
 // A sequence lock: the number is odd while the harness changes the page.
 static long sample(enum kind kind, bool is_observed) {
-    long sequence, correct, monotonic, wall;
+    long sequence, correct, monotonic, wall, is_jump;
     do {
         sequence = PAGE->sequence;
         correct = PAGE->origin + (host_now(MONOTONIC) - PAGE->origin) * PAGE->speed;
         monotonic = PAGE->monotonic + (long)((__int128)(correct - PAGE->changed_at) * PAGE->rate >> RATE_BITS);
         wall = monotonic + PAGE->offset;
+        is_jump = PAGE->is_jump;
         // The counter must be read before the sequence number is checked, or a slower rate could apply retroactively.
         __asm__ volatile("lfence" ::: "memory");
     } while (sequence & 1 || sequence != PAGE->sequence);
-    if (is_observed && PAGE->seen_sequence != sequence) {
+    if (is_observed && (kind == WALL || !is_jump) && PAGE->seen_sequence != sequence) {
         PAGE->seen_skew = wall - correct;
         PAGE->seen_sequence = sequence;
     }
@@ -47,7 +48,7 @@ long now(enum kind kind) {
     return sample(kind, false);
 }
 
-// A reading that the program receives. The first one after a change confirms that change.
+// A reading that the program receives. The first one of a clock that has changed confirms that change.
 long observe(enum kind kind) {
     return sample(kind, true);
 }

@@ -23,7 +23,7 @@
 
 struct page {
     long sequence, origin, speed, epoch, is_adjustable, changed_at, monotonic, rate, offset, seen_sequence, seen_skew;
-    long slowest_rate, changes, tracer_fields[5];
+    long is_jump, slowest_rate, changes, tracer_fields[5];
     struct set_time {
         long time, check;
     } set_times[1 << SET_TIME_BITS];

@@ -5,7 +5,7 @@
 //! A thread reads the affected clocks throughout the fault. Both the actual and the expected offset since injection are
 //! known within bounds ([`Bounds`]). The fault is confirmed if no reading contradicts the expected offset, and at least
 //! one could not have come from a correct clock. A virtual clock is read from outside the node, so one of the node's own
-//! processes must also have read it.
+//! processes must also have read it. A jump does not change the monotonic clock, so it needs a reading of the wall clock.
 //!
 //! # Healing
 //!
@@ -290,11 +290,6 @@ impl Struck {
 
     /// Takes readings until they show the skew.
     fn settle(&mut self, bend: Bend) {
-        if bend == Bend::Strobe {
-            // A clock that was set back is frozen, so its lead keeps shrinking.
-            self.strobe();
-            thread::sleep(bend.settling());
-        }
         let deadline = Instant::now() + PATIENCE;
         while self
             .control
@@ -304,8 +299,13 @@ impl Struck {
         {
             thread::sleep(LISTEN_POLL);
         }
+        if bend == Bend::Strobe {
+            // A clock that was set back is frozen, so its lead keeps shrinking.
+            self.strobe();
+            thread::sleep(bend.settling());
+        }
         for _ in 0..SHOWN_LOOKS {
-            self.read(PATIENCE);
+            self.read(bend, PATIENCE);
             let mut evidence = Evidence::default();
             self.weigh(bend, &mut evidence);
             if evidence.is_proof() {
@@ -315,24 +315,30 @@ impl Struck {
         }
     }
 
+    /// Records whether a process has read the virtual clock. Half of the time, a strobing clock is correct.
+    fn note_seen(&mut self, bend: Bend) {
+        let clock = self
+            .control
+            .as_virtual()
+            .filter(|_| bend != Bend::Strobe || self.ahead);
+        self.seen_ns = self.seen_ns.or_else(|| clock?.seen_skew());
+    }
+
     fn strobe(&mut self) {
+        self.note_seen(Bend::Strobe);
         let micros = if self.ahead { -STROBE_US } else { STROBE_US };
         // The readings show whether the command was late, or reached another process.
         let _ = self.control.order(ClockOrder::Jump(micros), PATIENCE);
         self.ahead = !self.ahead;
     }
 
-    fn read(&mut self, patience: Duration) {
-        let seen_ns = self
-            .control
-            .as_virtual()
-            .and_then(splitbrain_clock::Clock::seen_skew);
+    fn read(&mut self, bend: Bend, patience: Duration) {
+        self.note_seen(bend);
         // A clock that is unreadable now, such as that of a paused node, may be readable later.
         if let Ok(reading) = self.control.order(ClockOrder::Show, patience)
             && reading.pid == self.bent.pid
         {
             self.readings.push(reading);
-            self.seen_ns = self.seen_ns.or(seen_ns);
         }
     }
 
@@ -346,13 +352,17 @@ impl Struck {
         let node = self.node;
         let ms = |us: f64| us / 1e3;
         if self.control.as_virtual().is_some() {
+            let clock = match bend {
+                Bend::Rate(_) => "clock",
+                Bend::Jump(_) | Bend::Strobe => "wall clock",
+            };
             let sentence = match self.seen_ns {
                 Some(ns) => format!(
                     "a process of {node} read the changed clock, whose wall time was off by {:+.1} ms",
                     ns as f64 / 1e6
                 ),
                 None => format!(
-                    "no process of {node} read its clock meanwhile; if its program never does, omit the clock faults"
+                    "no process of {node} read its {clock} meanwhile; if its program never does, omit this fault"
                 ),
             };
             evidence.add(self.seen_ns.is_some(), sentence);
@@ -463,7 +473,7 @@ fn watch(mut struck: Vec<Struck>, bend: Bend, stop: &StopRequest) -> Vec<Struck>
     loop {
         let stopped = stop.wait(READ_INTERVAL);
         for struck in &mut struck {
-            struck.read(READ_INTERVAL);
+            struck.read(bend, READ_INTERVAL);
         }
         if stopped {
             return struck;
