@@ -30,13 +30,8 @@ fn write_system(workspace: &Workspace, script: &str) {
 const SKEW_MS: &str =
     "$(($(date +%s%3N) - $(sed -n 's/^btime //p' /proc/stat)000 - $(cut -d. -f1 /proc/uptime)000))";
 
-/// A schedule in which the clock of n2 jumps ahead by minutes until `stop`, with further faults.
-fn jump(stop: &str, others: &str) -> String {
-    let jump = format!(
-        r#"{{ kind = "clock", variant = "one-ahead", start = "1s", stop = "{stop}", nodes = ["n2"], seed = 2 }}"#
-    );
-    format!("wait-for-load = true\nfault = [{jump}, {others}]")
-}
+/// The keys of a fault in which the clock of n2 jumps ahead by minutes, without `stop`.
+const JUMP: &str = "kind = 'clock', variant = 'one-ahead', nodes = ['n2'], seed = 2, start = '1s'";
 
 fn stored_speed(workspace: &Workspace) -> Value {
     serde_json::from_str::<Value>(&workspace.read("store/latest/test.json")).unwrap()["speed"].take()
@@ -68,75 +63,107 @@ fn a_run_at_speed_one_without_clock_faults_is_not_traced() {
     }
 }
 
-/// Writes `mine.toml`: nodes that only run a shell script.
+/// Each traced call waits for the tracer, so on a busy host a node may need many seconds to start a program. These tests
+/// therefore wait for the output of the nodes, instead of giving them a fixed time.
 #[cfg(target_arch = "x86_64")]
-fn write_script(workspace: &Workspace, script: &str) {
-    let file = format!(
-        r#"name = "mine"
-        process = [{{ command = ["sh", "-c", '''{script}'''] }}]
-        test = [{{ command = ["sleep", "0.2"], when = "during" }}]"#
-    );
-    workspace.write("mine.toml", &file);
-}
+mod faults {
+    use super::*;
 
-#[test]
-#[cfg(target_arch = "x86_64")]
-fn only_a_reading_by_the_program_confirms_a_clock_fault() {
-    let (workspace, run) = (
-        Workspace::new(),
-        "mine.toml --schedule faults.toml --time-limit 5s",
-    );
-    workspace.write("faults.toml", &jump("4s", ""));
-    write_script(&workspace, "exec sleep 1000");
-    assert_contains(
-        &evidence(&workspace.run(run, 3).0),
-        &["no process of n2 read its clock"],
-    );
-    write_script(&workspace, "while sleep 0.1; do date; done");
-    let (_, output) = workspace.run(run, 0);
-    assert!(!output.contains("io_uring"), "{output}");
-}
+    const DATES: &str = "while sleep 0.1; do date; done";
 
-#[test]
-#[cfg(target_arch = "x86_64")]
-fn a_refused_io_uring_is_a_limit() {
-    let workspace = Workspace::new();
-    workspace.write("faults.toml", &jump("4s", ""));
-    workspace.write(
-        "ring.c",
-        "#include <unistd.h>\nint main(void) { syscall(425, 1, 0); }",
-    );
-    let mut compiler = std::process::Command::new("cc");
-    let compiler = compiler
-        .arg(workspace.path("ring.c"))
-        .arg("-o")
-        .arg(workspace.path("ring"));
-    assert!(compiler.status().unwrap().success());
-    write_script(&workspace, "{{ dir }}/ring; while sleep 0.1; do date; done");
-    let (_, output) = workspace.run("mine.toml --schedule faults.toml --time-limit 5s", 0);
-    assert_contains(&output, &["the io_uring code of ring was not tested"]);
-}
+    /// A trigger at the second line with this text, which the node has produced entirely after the trigger was armed.
+    fn logged(node: &str, text: &str) -> String {
+        format!("{{ event = 'log', on = '{node}', text = '{text}', count = 2, within-ms = 120000 }}")
+    }
 
-#[test]
-#[cfg(target_arch = "x86_64")]
-fn a_node_restarts_on_its_wrong_clock_and_is_healed_later() {
-    let (workspace, run) = (
-        Workspace::new(),
-        "mine.toml --schedule faults.toml --time-limit 10s",
-    );
-    let kill = |start, stop, jump_stop| {
-        let kill = format!(r#"{{ kind = "kill", variant = "all", start = "{start}", stop = "{stop}" }}"#);
-        workspace.write("faults.toml", &jump(jump_stop, &kill));
-    };
-    write_script(
-        &workspace,
-        &format!("[ {SKEW_MS} -lt 30000 ] || exit 7; while sleep 0.1; do date; done"),
-    );
-    kill("2s", "2200ms", "9s");
-    assert_contains(&workspace.run(run, 4).0.reason, &["n2", "status 7"]);
-    // The jump ends while the node is down.
-    kill("3s", "6s", "4s");
-    workspace.run(run, 0);
+    /// Runs nodes that only execute a shell script, and are ready at its first line of output.
+    fn run(workspace: &Workspace, script: &str, faults: &[String], code: i32) -> (Results, String) {
+        let file = format!(
+            r#"name = "mine"
+            process = [{{ command = ["sh", "-c", """{script}"""], ready.log = " " }}]
+            test = [{{ command = ["sleep", "0.2"], when = "during" }}]"#
+        );
+        workspace.write("mine.toml", &file);
+        let schedule = format!("wait-for-load = true\nfault = [{{ {} }}]", faults.join(" }, { "));
+        workspace.write("faults.toml", &schedule);
+        workspace.run("mine.toml --schedule faults.toml --time-limit 5s", code)
+    }
+
+    fn jump_until_logged() -> String {
+        format!("{JUMP}, stop = '2s', until = {}", logged("n2", " "))
+    }
+
+    /// Compiles the body of a C function `main` into the program `name`.
+    fn compile(workspace: &Workspace, name: &str, body: &str) {
+        let source = format!("#include <time.h>\n#include <unistd.h>\nint main(void) {{ {body} }}");
+        workspace.write("main.c", &source);
+        let mut compiler = std::process::Command::new("cc");
+        compiler.current_dir(&workspace.0).args(["main.c", "-o", name]);
+        assert!(compiler.status().unwrap().success());
+    }
+
+    #[test]
+    fn only_a_reading_by_the_program_confirms_a_clock_fault() {
+        let (workspace, jump) = (Workspace::new(), format!("{JUMP}, stop = '2s'"));
+        let (results, _) = run(&workspace, "echo is up; exec sleep 1000", &[jump], 3);
+        assert_contains(&evidence(&results), &["no process of n2 read its wall clock"]);
+        let (_, output) = run(&workspace, DATES, &[jump_until_logged()], 0);
+        assert!(!output.contains("io_uring"), "{output}");
+    }
+
+    #[test]
+    fn a_monotonic_reading_confirms_a_drift_but_no_jump() {
+        let workspace = Workspace::new();
+        let body = r#"for (struct timespec now;; usleep(50000)) clock_gettime(CLOCK_MONOTONIC, &now), write(1, "has read\n", 9);"#;
+        compile(&workspace, "monotonic", body);
+        let fault = |kind, variant, node, start: u32| {
+            let (times, until) = (
+                format!("start = '{start}s', stop = '{start}900ms'"),
+                logged(node, "has read"),
+            );
+            format!("kind = '{kind}', variant = '{variant}', nodes = ['{node}'], {times}, until = {until}")
+        };
+        let faults = [
+            fault("drift", "one-fast", "n1", 1),
+            fault("clock", "one-ahead", "n2", 2),
+            fault("clock", "one-strobes", "n3", 3),
+        ];
+        let (results, _) = run(&workspace, "exec {{ dir }}/monotonic", &faults, 3);
+        let parts = [
+            "a process of n1 read the changed clock",
+            "no process of n2 read its wall clock",
+            "no process of n3 read its wall clock",
+        ];
+        assert_contains(&evidence(&results), &parts);
+    }
+
+    #[test]
+    fn a_refused_io_uring_is_a_limit() {
+        let (workspace, script) = (Workspace::new(), format!("{{{{ dir }}}}/ring; {DATES}"));
+        compile(&workspace, "ring", "syscall(425, 1, 0);");
+        let (_, output) = run(&workspace, &script, &[jump_until_logged()], 0);
+        assert_contains(&output, &["the io_uring code of ring was not tested"]);
+    }
+
+    /// The run passes only if both triggers fire.
+    #[test]
+    fn a_node_restarts_on_its_wrong_clock_and_is_healed_later() {
+        let script = format!(
+            "[ {SKEW_MS} -lt 30000 ] && clock=right || clock=wrong; while sleep 0.1; do echo started on the $clock clock; done"
+        );
+        let fault = |kind, start, stop| {
+            format!("kind = '{kind}', variant = 'named', nodes = ['n2'], start = '{start}', stop = '{stop}'")
+        };
+        let faults = [
+            // It ends during the second kill.
+            format!("{JUMP}, stop = '3s'"),
+            fault("kill", "2s", "2200ms"),
+            fault("kill", "2500ms", "3500ms") + ", at = " + &logged("n2", "the wrong clock"),
+            fault("pause", "4s", "4200ms") + ", at = " + &logged("n2", "the right clock"),
+        ];
+        let (results, _) = run(&Workspace::new(), &script, &faults, 0);
+        assert_eq!(results.faults.len(), faults.len());
+    }
 }
 
 /// An accelerated run on a busy machine is rightly `unknown`, so these tests run alone.
@@ -206,7 +233,10 @@ mod exclusive {
         );
 
         // This one assumes that the wall clock never jumps.
-        workspace.write("faults.toml", &jump("4s", ""));
+        workspace.write(
+            "faults.toml",
+            &format!("wait-for-load = true\nfault = [{{ {JUMP}, stop = '4s' }}]"),
+        );
         write_system(
             &workspace,
             &format!("while sleep 0.1; do [ {SKEW_MS} -lt 30000 ] || exit 7; done"),
