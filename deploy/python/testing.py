@@ -13,6 +13,18 @@ from typing import Any, Literal, get_args
 
 Verdict = Literal["pass", "violation", "unknown", "harness-error"]
 
+# Executes a command that receives SIGTERM when its parent dies (PR_SET_PDEATHSIG in prctl(2)). `preexec_fn` could
+# deadlock in a program with threads.
+_FOLLOW_PARENT = """
+import ctypes, os, signal, sys
+if ctypes.CDLL(None).prctl(1, ctypes.c_ulong(signal.SIGTERM)) != 0:
+    sys.exit("prctl(PR_SET_PDEATHSIG) failed; allow that system call")
+for ignored in signal.SIGPIPE, signal.SIGXFSZ:
+    signal.signal(ignored, signal.SIG_DFL)
+if os.getppid() == int(sys.argv[1]):
+    os.execv(sys.argv[2], sys.argv[2:])
+"""
+
 
 @dataclass(frozen=True)
 class Run:
@@ -63,11 +75,13 @@ def run(system: str | os.PathLike[str], *, expect: Verdict = "pass", **options: 
 
     Each keyword is an option: `time_limit="10s"`, `nemesis=["partition", "kill"]`, `option={"ttl": 5}` or
     `allow_external=True`. `python3` in the system file and its workload mean this interpreter, with its packages.
+    If this process is killed, the run heals its faults and ends.
     """
     __tracebackhide__ = True
     if expect not in get_args(Verdict):
         raise ValueError(f"`expect` is {expect!r}; give one of {get_args(Verdict)}")
-    command = [str(binary()), "run", "--json", f"--system={os.fspath(system)}"]
+    command = [sys.executable, "-I", "-S", "-c", _FOLLOW_PARENT, str(os.getpid())]
+    command += [str(binary()), "run", "--json", f"--system={os.fspath(system)}"]
     for name, value in options.items():
         command += _arguments("--" + name.replace("_", "-"), value)
     path = os.pathsep.join([os.path.dirname(sys.executable), os.environ.get("PATH", os.defpath)])

@@ -1,25 +1,28 @@
-//! Signals: the first one heals, drains, judges and reports; the second one stops hard.
+//! Signals. After the first, a run heals its faults, checks its history and reports. A later one ends the process.
 
 use std::io;
 use std::process;
+use std::time::{Duration, Instant};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
 use crate::exit::Exit;
 
-/// Listens for signals. Must be called within a runtime; what it returns turns to the exit code of the first
-/// signal. A second one ends the process on the spot: this heals too, since the kernel drops every node,
-/// interface and rule with the sandbox.
+/// Signals within this time of the first are duplicates: timeout(1) signals its child, and then its process group.
+const DUPLICATES: Duration = Duration::from_secs(1);
+
+/// Listens for signals, within a runtime. The result changes to the exit code of the first signal. A later one ends the
+/// process immediately, which heals too, because the kernel removes every node, interface and rule with the sandbox.
 ///
 /// # Errors
-/// If signals cannot be listened for.
+/// If the signal handlers cannot be installed.
 pub fn listen() -> io::Result<watch::Receiver<Option<Exit>>> {
     listen_in_run(false)
 }
 
 /// Like [`listen`]. If the end of the process `leaves_faults` in effect, SIGHUP counts as a first
-/// SIGTERM, unless it is ignored, as under nohup(1).
+/// SIGTERM, unless it is ignored, as under nohup(1), and only SIGINT ends the process before it has healed.
 pub(super) fn listen_in_run(leaves_faults: bool) -> io::Result<watch::Receiver<Option<Exit>>> {
     let status = || procfs::process::Process::myself()?.status();
     let is_wanted = leaves_faults && status().is_ok_and(|status| status.sigign & 1 == 0);
@@ -33,7 +36,14 @@ pub(super) fn listen_in_run(leaves_faults: bool) -> io::Result<watch::Receiver<O
             Some(()) = async { hangup.as_mut()?.recv().await } => Exit::Terminated,
         };
         first.send_replace(Some(exit));
-        let exit = next(&mut interrupt, &mut terminate).await;
+        let received = Instant::now();
+        let exit = loop {
+            let exit = next(&mut interrupt, &mut terminate).await;
+            let is_duplicate = received.elapsed() < splitbrain_clock::real(DUPLICATES);
+            if !is_duplicate && (exit == Exit::Interrupted || !leaves_faults) {
+                break exit;
+            }
+        };
         if leaves_faults {
             crate::output::note(
                 "faults may still be in effect; heal them with `splitbrain heal RUN --allow-external`",

@@ -8,6 +8,10 @@ use nix::sys::signal::Signal;
 
 use crate::support::{Workspace, assert_contains, finish, repository, signal, wait_until};
 
+const LONG_RUN: &str =
+    "run system.toml --allow-external --schedule faults.toml --time-limit 601s --op-timeout 5s";
+const PENDING: &str = "store/latest/pending-heals.json";
+
 /// A system file whose fault `pause` is a file named `fault`. It cannot be healed while a file named `stuck` exists.
 fn workspace(port: u16, faults: &[&str]) -> Workspace {
     let workspace = Workspace::with_faults(faults);
@@ -140,8 +144,7 @@ fn faults_are_healed_however_the_run_ends() {
     let workspace = workspace(server.1, &["pause one 1 600"]);
     let is_in_effect = || workspace.path("fault").exists();
     let start = || {
-        let run = "run system.toml --allow-external --schedule faults.toml --time-limit 601s --op-timeout 5s";
-        let child = workspace.command(run).spawn().unwrap();
+        let child = workspace.command(LONG_RUN).spawn().unwrap();
         wait_until("the fault is injected", is_in_effect);
         child
     };
@@ -177,6 +180,82 @@ fn faults_are_healed_however_the_run_ends() {
     std::fs::remove_file(workspace.path("stuck")).unwrap();
     workspace.expect("heal store/latest --allow-external", 0);
     assert!(!is_in_effect());
+}
+
+/// A workspace in which this command of the fault creates the file `blocked`, and waits for the file `released`.
+fn blocking_workspace(server: &Server, command: &str) -> Workspace {
+    let workspace = workspace(server.1, &["pause one 1 600"]);
+    let text = workspace.read("system.toml");
+    let text = text.replace(r#""touch", "fault""#, r#""sh", "-c", "touch fault""#);
+    // The loop also ends when a failed test removes the directory.
+    let wait = "touch blocked; while [ -e blocked -a ! -e released ]; do sleep 0.05; done";
+    workspace.write(
+        "system.toml",
+        &text.replace(command, &format!("{{ {wait}; {command}; }}")),
+    );
+    workspace
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn a_repeated_sigterm_does_not_interrupt_the_healing() {
+    let server = Server::start("prefixed");
+    let workspace = blocking_workspace(&server, "rm -f fault");
+    let child = workspace.command(LONG_RUN).spawn().unwrap();
+    wait_until("the fault is injected", || workspace.path("fault").exists());
+    signal(&child, Signal::SIGTERM);
+    wait_until("the healing begins", || workspace.path("blocked").exists());
+    signal(&child, Signal::SIGTERM);
+    workspace.write("released", "");
+    finish(child, 143);
+    assert!(workspace.results().faults[0].stop_ns.is_some());
+    assert!(!workspace.path("fault").exists() && !workspace.path(PENDING).exists());
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn heal_waits_for_the_inject_command_of_a_killed_run() {
+    let server = Server::start("prefixed");
+    let workspace = blocking_workspace(&server, "touch fault");
+    let mut child = workspace.command(LONG_RUN).spawn().unwrap();
+    wait_until("the injection begins", || workspace.path("blocked").exists());
+    child.kill().unwrap();
+    child.wait().unwrap();
+    let mut heal = workspace
+        .command("heal store/latest --allow-external")
+        .spawn()
+        .unwrap();
+    let mut note = String::new();
+    BufReader::new(heal.stderr.as_mut().unwrap())
+        .read_line(&mut note)
+        .unwrap();
+    assert_contains(&note, &["waiting for `inject`"]);
+    assert!(workspace.path(PENDING).exists());
+    workspace.write("released", "");
+    finish(heal, 0);
+    assert!(!workspace.path("fault").exists() && !workspace.path(PENDING).exists());
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn a_run_heals_and_ends_when_its_python_process_is_killed() {
+    let server = Server::start("prefixed");
+    let workspace = workspace(server.1, &["pause one 1 600"]);
+    let script = "import sys, testing; testing.binary = lambda: sys.argv[1]; \
+        testing.run('system.toml', allow_external=True, schedule='faults.toml', time_limit='601s', op_timeout='5s')";
+    let mut python = Command::new("python3")
+        .args(["-B", "-c", script, env!("CARGO_BIN_EXE_splitbrain")])
+        .env("PYTHONPATH", repository("deploy/python"))
+        .current_dir(&workspace.0)
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    wait_until("the fault is injected", || workspace.path("fault").exists());
+    python.kill().unwrap();
+    wait_until("the fault is healed", || !workspace.path("fault").exists());
+    // The run inherits the pipe, so this also waits for its exit.
+    python.wait_with_output().unwrap();
+    assert_contains(&workspace.results().reason, &["the run was interrupted"]);
 }
 
 /// Servers start slowly on a busy machine, so these tests run alone.

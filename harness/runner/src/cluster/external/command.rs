@@ -4,7 +4,7 @@ use std::fs::OpenOptions;
 use std::io::{self, Read as _, Seek as _, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -32,10 +32,16 @@ pub(super) fn line(task: &Task) -> String {
     words.join(" ")
 }
 
-/// Runs a command in `dir`, and returns its exit code if that is among the `expected` ones.
-pub(super) fn run(task: &Task, dir: &Path, logs: &Path, expected: &[i32]) -> Result<i32, String> {
+/// Runs the `command` of a task in `dir`, and returns its exit code if that is among the `expected` ones.
+pub(super) fn run(
+    task: &Task,
+    command: Command,
+    dir: &Path,
+    logs: &Path,
+    expected: &[i32],
+) -> Result<i32, String> {
     let (line, began) = (line(task), Utc::now().readable());
-    let (status, output) = execute(task, dir).map_err(|error| {
+    let (status, output) = execute(command, dir).map_err(|error| {
         format!("cannot run `{line}`: {error}; install the program, or correct the [[fault]]")
     })?;
     let how = status.map_or_else(
@@ -56,10 +62,9 @@ pub(super) fn run(task: &Task, dir: &Path, logs: &Path, expected: &[i32]) -> Res
 }
 
 /// Returns the status, unless the command timed out, and the end of its output.
-fn execute(task: &Task, dir: &Path) -> io::Result<(Option<ExitStatus>, String)> {
+fn execute(mut command: Command, dir: &Path) -> io::Result<(Option<ExitStatus>, String)> {
     // A pipe would stay open in whatever the command leaves running, such as a server that it starts.
     let mut output = std::fs::File::from(memfd_create("output", MFdFlags::MFD_CLOEXEC)?);
-    let mut command = task.command();
     command
         .current_dir(dir)
         .stdin(Stdio::null())

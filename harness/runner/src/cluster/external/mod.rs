@@ -1,10 +1,11 @@
 //! A cluster that Splitbrain did not start: its addresses, and the commands of its faults.
 //!
 //! No sandbox removes these faults when the process ends. Each is therefore recorded on disk before it is injected, and
-//! stays there until its healing is confirmed.
+//! stays there until its `inject` command has exited and its healing is confirmed.
 
 mod command;
 mod heal;
+mod injecting;
 mod pending;
 
 use std::io;
@@ -211,7 +212,7 @@ impl External {
 
     /// Runs a command, and returns its exit code if that is among the `expected` ones.
     fn run(&self, task: &Task, expected: &[i32]) -> std::result::Result<i32, String> {
-        command::run(task, &self.spec.folder, &self.directory, expected)
+        command::run(task, task.command(), &self.spec.folder, &self.directory, expected)
     }
 
     /// Everything that a command depends on, as a shell takes it.
@@ -235,6 +236,8 @@ impl External {
 
     fn heal_one(&self, injection: &Injection) -> std::result::Result<(), String> {
         let heal = self.tasks(injection)?.heal;
+        // Even if `inject` does not exit, whatever it has done so far must be healed.
+        let has_exited = injecting::await_exit(&self.directory, injection);
         self.run(&heal, &[0])?;
         if self.confirm(injection)? {
             return Err(format!(
@@ -242,6 +245,7 @@ impl External {
                 command::line(&heal)
             ));
         }
+        has_exited?;
         self.pending().remove(injection, &self.directory)
     }
 
@@ -330,8 +334,10 @@ impl FaultCommands for External {
         let injection = self.injection(target);
         let tasks = self.tasks(&injection)?;
         self.pending()
-            .add(injection, self.script(&tasks.heal), &self.directory)?;
-        self.run(&tasks.inject, &[0]).map(drop)
+            .add(injection.clone(), self.script(&tasks.heal), &self.directory)?;
+        let mut command = tasks.inject.command();
+        injecting::record(&mut command, &self.directory, &injection)?;
+        command::run(&tasks.inject, command, &self.spec.folder, &self.directory, &[0]).map(drop)
     }
 
     fn is_in_effect(&self, target: &Target) -> std::result::Result<bool, String> {
