@@ -81,6 +81,8 @@ pub(crate) struct NodeView {
     /// Whether it runs no server, or one that has not joined the cluster. Neither clients nor status requests go there.
     is_outside: bool,
     status_timeout: StatusTimeout,
+    /// Whether its server may still run after its removal. It keeps its clients, but has no role in the cluster.
+    is_removed: bool,
 }
 
 /// What the leader of the latest term said last.
@@ -151,6 +153,7 @@ impl View {
             in_doubt_ms: None,
             is_outside: false,
             status_timeout: StatusTimeout::INITIAL,
+            is_removed: false,
         };
         let nodes = names.iter().map(fresh).collect();
         Arc::new(Self {
@@ -175,7 +178,12 @@ impl View {
     }
 
     pub(crate) fn set_outside(&self, node: Node, is_outside: bool) {
-        self.nodes()[node.index()].is_outside = is_outside;
+        let view = &mut self.nodes()[node.index()];
+        (view.is_outside, view.is_removed) = (is_outside, false);
+    }
+
+    pub(crate) fn set_removed(&self, node: Node) {
+        self.nodes()[node.index()].is_removed = true;
     }
 
     pub(crate) fn is_outside(&self, index: usize) -> bool {
@@ -454,10 +462,10 @@ pub(crate) async fn ask(
     }
 }
 
-/// Where a node stands, `None` if it did not say, though it runs; and all that it said.
+/// The state of a node, which is `None` if it runs but reported no status, and that status. A removed node is not asked.
 async fn look(cluster: Arc<Cluster>, view: &View, at: NodeAddrs) -> (Option<Found>, Option<NodeStatus>) {
     let has_clients = cluster.with_clients().contains(&at);
-    let driver = cluster.driver();
+    let (driver, is_removed) = (cluster.driver(), view.nodes()[node_of(&at).index()].is_removed);
     let poll = async {
         let began = Instant::now();
         let status = ask(driver, view.has_leader, at, view.status_timeout(&at)).await;
@@ -465,7 +473,10 @@ async fn look(cluster: Arc<Cluster>, view: &View, at: NodeAddrs) -> (Option<Foun
         timeout.record(began.elapsed(), status.is_ok());
         status
     };
-    if has_clients && let Ok(status) = poll.await {
+    if has_clients
+        && !is_removed
+        && let Ok(status) = poll.await
+    {
         if status.role == Role::Leader && cluster.driver().routes_requests() {
             cluster.network().record_clients_at(node_of(&at));
         }

@@ -273,6 +273,7 @@ impl Stage<'_> {
             clock: self.pen.clock(),
             op_timeout: self.test.op_timeout.0,
             start_timeout: self.scale.start_timeout(),
+            failover_time: self.scale.failover_time,
         }
     }
 

@@ -64,21 +64,40 @@ mod exclusive {
         ];
         concurrently(2, &systems, |system| {
             let workspace = Workspace::with_faults(&["membership replace 1s 2s n3 n4"]);
-            let options = "--nodes 3 --schedule faults.toml --rate 50 --time-limit 4s --seed 1";
-            let output = workspace
-                .command(&format!("run {system} {options}"))
-                .output()
-                .unwrap();
-            // The known bug etcd-21966 has no fix, and depends on when a status request reaches the removed member.
-            let has_panicked = |node: &EndedNode| {
-                let log = workspace.read(&format!("store/latest/nodes/{}/stderr.log", node.node));
-                log.contains("panic: failed to find local ID in cluster members")
-            };
-            let crashed = workspace.results().ended;
-            assert!(crashed.iter().all(has_panicked), "{}", said(&output));
-            let expected = if crashed.is_empty() { 0 } else { 4 };
-            assert_eq!(output.status.code(), Some(expected), "{}", said(&output));
+            assert_replaces(&workspace, system);
         });
+    }
+
+    /// n3 stays down until n4 has joined. etcd rejects a new member while another is down.
+    #[test]
+    #[ignore = "needs etcd; run make test-systems"]
+    fn a_dead_etcd_member_is_replaced() {
+        let workspace =
+            Workspace::with_faults(&["membership replace 1500ms 3s n3 n4", "kill named 1s 1510ms n3"]);
+        let until = "until = { event = 'role', on = 'n4', within-ms = 60000 }";
+        workspace.write("faults.toml", &(workspace.read("faults.toml") + until));
+        assert_replaces(&workspace, "etcd");
+        assert_contains(
+            &workspace.read("store/latest/results.json"),
+            &["every fault met its trigger"],
+        );
+    }
+
+    fn assert_replaces(workspace: &Workspace, system: &str) {
+        let options = "--nodes 3 --schedule faults.toml --rate 50 --time-limit 4s --seed 1";
+        let output = workspace
+            .command(&format!("run {system} {options}"))
+            .output()
+            .unwrap();
+        // The known bug etcd-21966 has no fix, and depends on when a status request reaches the removed member.
+        let has_panicked = |node: &EndedNode| {
+            let log = workspace.read(&format!("store/latest/nodes/{}/stderr.log", node.node));
+            log.contains("panic: failed to find local ID in cluster members")
+        };
+        let crashed = workspace.results().ended;
+        assert!(crashed.iter().all(has_panicked), "{}", said(&output));
+        let expected = if crashed.is_empty() { 0 } else { 4 };
+        assert_eq!(output.status.code(), Some(expected), "{}", said(&output));
     }
 
     #[test]

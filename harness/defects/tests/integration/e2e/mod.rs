@@ -4,5 +4,6 @@ mod controls;
 mod corruption;
 mod findings;
 mod maelstrom;
+mod membership;
 mod suite;
 mod workloads;

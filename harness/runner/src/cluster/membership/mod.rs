@@ -24,6 +24,9 @@ use super::nodes::{Cluster, node_of};
 use super::view::View;
 use crate::history::Clock;
 
+/// The least time for which the server of a removed node keeps running.
+const LINGER_MIN: Duration = Duration::from_secs(2);
+
 /// What membership changes work with.
 pub(crate) struct Context {
     pub(crate) system: &'static dyn System,
@@ -32,9 +35,15 @@ pub(crate) struct Context {
     pub(crate) clock: Clock,
     pub(crate) op_timeout: Duration,
     pub(crate) start_timeout: Duration,
+    pub(crate) failover_time: Option<Duration>,
 }
 
 impl Context {
+    /// How long the server of a removed node keeps running at least. It must have time to start an election.
+    fn linger(&self) -> Duration {
+        LINGER_MIN.max(2 * self.failover_time.unwrap_or_default())
+    }
+
     fn requests(&self) -> Option<Requests> {
         Some(Requests {
             cluster: Arc::clone(&self.cluster),
@@ -132,7 +141,9 @@ impl Engine {
         let all = cluster.addrs().iter().map(node_of).collect();
         let (voters, observers) = (nodes(cluster.voters()), nodes(cluster.observers()));
         let engine = Arc::new(Self {
-            step_timeout: requests.as_ref().map(|_| context.start_timeout),
+            step_timeout: requests
+                .as_ref()
+                .map(|_| context.start_timeout + context.linger()),
             ..Self::new(context.system.coming_and_going(), all, voters, observers)
         });
         match requests {

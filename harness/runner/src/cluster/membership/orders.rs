@@ -33,6 +33,8 @@ pub(in crate::cluster) enum Phase {
     Member,
     /// The server may exit, because it learns of its removal.
     Leaving,
+    /// As `Leaving`, but a server that is down does not start, because some would join again.
+    Removed,
     /// No server runs.
     Idle,
     /// The server is restarted if it exits, because it may not reach the cluster yet.
@@ -90,7 +92,7 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
     let mut has_left = None;
     while !supervisor::is_terminating() {
         let order = Order::read(state)?;
-        if order.phase == Phase::Idle || has_left == Some(order.generation) {
+        if matches!(order.phase, Phase::Idle | Phase::Removed) || has_left == Some(order.generation) {
             restarts::publish(state, None)?;
             supervisor::reset(state, "")?;
             while !supervisor::is_terminating() && Order::read(state)? == order {

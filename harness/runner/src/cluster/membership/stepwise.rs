@@ -1,9 +1,13 @@
 //! Membership changes of a system file's cluster, as an operator would make them.
 //!
-//! The cluster grows before it shrinks, unless the driver can do both in one request. The result of a request proves
-//! nothing, so it is repeated until a majority lists the change. A node's data is erased only after every member has reported
-//! its removal: while any configuration that counts the node can still win, erasing it could destroy a quorum.
+//! The cluster grows before it shrinks, unless the driver can do both in one request, or a node is added before it starts.
+//! The result of a request proves nothing, so it is repeated until a majority lists the change.
+//!
+//! A removed server keeps running, because it can then disrupt the cluster or serve stale data (Ongaro's dissertation,
+//! §4.2.3). Its data is erased only after every member has reported its removal: while any configuration that counts the
+//! node can still win, erasing it could destroy a quorum.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
@@ -31,6 +35,9 @@ struct Reconfiguration {
     requests: Arc<Requests>,
     view: Arc<View>,
     op_timeout: Duration,
+    linger: Duration,
+    /// The removed nodes whose servers have not been stopped, each with the earliest time for that.
+    lingering: BTreeMap<Node, Instant>,
     /// The generation of each node.
     generations: Vec<u32>,
     /// How many changes have been requested, in order to try each member in turn.
@@ -44,6 +51,8 @@ pub(super) fn start(engine: &Arc<Engine>, context: &Context, requests: Requests,
         requests: Arc::new(requests),
         view: Arc::clone(&context.view),
         op_timeout: context.op_timeout,
+        linger: context.linger(),
+        lingering: BTreeMap::new(),
         generations: vec![0; context.cluster.addrs().len()],
         attempts: 0,
     };
@@ -119,9 +128,11 @@ impl Reconfiguration {
         let mut state = self.state();
         let (members, wanted) = (state.in_force.members.clone(), &state.wanted);
         let joining = wanted.iter().find(|node| !members.contains(node));
-        let node = joining
-            .or(members.iter().find(|node| !wanted.contains(node)))
-            .copied();
+        let leaving = members.iter().find(|node| !wanted.contains(node));
+        // A voter that has not started counts toward the quorum. If the member that it replaces is down too, the cluster
+        // would lose its quorum, so etcd rejects that order.
+        let removes_first = self.requests.spec.adds_member_first() && members.len() > 2;
+        let node = leaving.filter(|_| removes_first).or(joining).or(leaving).copied();
         state.is_settled = node.is_none();
         Some((node?, members))
     }
@@ -138,11 +149,28 @@ impl Reconfiguration {
         let generation = self.generations[node.index()];
         self.order(node, generation, Phase::Leaving)?;
         self.change(Request::Remove, node, others, majority(others)).await;
+        self.view.set_removed(node);
+        self.order(node, generation, Phase::Removed)?;
+        self.lingering.insert(node, Instant::now() + self.linger);
+        // An initial member runs until it must join again. The removal of a spare heals a fault, so its server stops first.
+        if !self.engine.initial.contains(&node) {
+            self.stop_removed(node).await?;
+        }
+        Ok(())
+    }
+
+    /// Stops the server of a removed node, once it has run for long enough.
+    async fn stop_removed(&mut self, node: Node) -> io::Result<()> {
+        let Some(until) = self.lingering.remove(&node) else {
+            return Ok(());
+        };
+        sleep_until(until).await;
         self.view.set_outside(node, true);
-        self.order(node, generation, Phase::Idle)
+        self.order(node, self.generations[node.index()], Phase::Idle)
     }
 
     async fn add(&mut self, node: Node, members: &[Node], replaced: Option<Node>) -> io::Result<()> {
+        self.stop_removed(node).await?;
         let previous = self.generations[node.index()];
         if previous > 0 || self.engine.initial.contains(&node) {
             // A new server that has yet to join must not get the request of a client.
