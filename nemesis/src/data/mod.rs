@@ -2,6 +2,7 @@
 //! no FUSE disk.
 
 mod contents;
+mod reads;
 
 use std::collections::VecDeque;
 use std::fs;
@@ -10,6 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub(crate) use contents::Contents;
+pub use reads::CorruptedFile;
+use reads::Reads;
 
 use crate::process::Death;
 
@@ -20,12 +23,13 @@ pub(crate) const BYTES_MAX: u64 = 256 << 20;
 #[derive(Clone, Debug)]
 pub struct DataDirectory {
     root: PathBuf,
+    logs: Vec<PathBuf>,
     state: Arc<Mutex<State>>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    is_corrupted: bool,
+    reads: Reads,
     /// The changes that may still be reverted, oldest first.
     changes: VecDeque<Change>,
     exits: Vec<Death>,
@@ -44,19 +48,32 @@ impl DataDirectory {
     pub fn new(root: PathBuf) -> Self {
         Self {
             root,
+            logs: Vec::new(),
             state: Arc::default(),
         }
+    }
+
+    /// Exempts the log files that the harness follows, because its reads would count as the node's.
+    #[must_use]
+    pub fn without_logs(self, logs: Vec<PathBuf>) -> Self {
+        Self { logs, ..self }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a file was ever corrupted. A revert does not reset this, because the node may have copied the corrupted
-    /// data to other files.
+    /// Whether the node has read a corrupted file, or can have noticed one otherwise. A revert does not reset this,
+    /// because the node may have copied the corrupted data to other files.
     #[must_use]
     pub fn is_corrupted(&self) -> bool {
-        self.state().is_corrupted
+        self.state().reads.may_have_effect()
+    }
+
+    /// The files that were corrupted, once for each variant, in order.
+    #[must_use]
+    pub fn corrupted_files(&self) -> Vec<CorruptedFile> {
+        self.state().reads.files()
     }
 
     /// The exits of the node since its first corruption. They are not crashes.
@@ -67,7 +84,7 @@ impl DataDirectory {
 
     pub(crate) fn record_exit(&self, death: &Death) {
         let mut state = self.state();
-        if state.is_corrupted {
+        if state.reads.may_have_effect() {
             state.exits.push(death.clone());
         }
     }
@@ -88,16 +105,21 @@ impl DataDirectory {
                 }
             }
         }
+        files.retain(|file| !self.logs.contains(&self.root.join(file)));
         files.sort();
         Ok(files)
     }
 
-    /// The contents of a file, or `None` if it is no longer a regular file of at most `BYTES_MAX` bytes.
+    /// The contents of a file, or `None` if it is no longer a regular file of at most `BYTES_MAX` bytes. The node must
+    /// be down or paused.
     pub(crate) fn read(&self, file: &Path) -> io::Result<Option<Contents>> {
         let path = self.root.join(file);
         match fs::symlink_metadata(&path) {
             Ok(metadata) if metadata.is_file() && metadata.len() <= BYTES_MAX => {
-                Contents::read(&path).map(Some)
+                let reads = &mut self.state().reads;
+                reads.update();
+                let contents = Contents::read(&path);
+                reads.discard().and(contents).map(Some)
             }
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(None),
@@ -105,8 +127,13 @@ impl DataDirectory {
     }
 
     /// Replaces the `original` contents of a file, and checks the result. The node must be down.
-    pub(crate) fn corrupt(&self, file: &Path, original: Contents, corrupted: Contents) -> io::Result<()> {
-        self.state().is_corrupted = true;
+    pub(crate) fn corrupt(
+        &self,
+        variant: &'static str,
+        file: &Path,
+        original: Contents,
+        corrupted: Contents,
+    ) -> io::Result<()> {
         corrupted.write(&self.root.join(file))?;
         if self.read(file)?.as_ref() != Some(&corrupted) {
             return Err(io::Error::other(format!(
@@ -114,7 +141,8 @@ impl DataDirectory {
                 file.display()
             )));
         }
-        let changes = &mut self.state().changes;
+        let State { reads, changes, .. } = &mut *self.state();
+        reads.watch(&self.root, file, variant, original.size() != corrupted.size())?;
         changes.push_back(Change {
             file: file.to_owned(),
             original,
@@ -136,6 +164,7 @@ impl DataDirectory {
         for change in changes.into_iter().rev() {
             if self.read(&change.file)? == Some(change.corrupted) {
                 change.original.write(&self.root.join(&change.file))?;
+                self.state().reads.forget(&change.file);
                 has_reverted = true;
             }
         }
@@ -150,7 +179,7 @@ mod tests {
     fn flip(data: &DataDirectory, file: &str, offset: u64) {
         let original = data.read(file.as_ref()).unwrap().unwrap();
         let corrupted = original.flipped(offset, 0);
-        data.corrupt(file.as_ref(), original, corrupted).unwrap();
+        data.corrupt("flip", file.as_ref(), original, corrupted).unwrap();
     }
 
     #[test]
@@ -174,16 +203,66 @@ mod tests {
     }
 
     #[test]
-    fn links_and_empty_files_are_not_listed() {
+    fn only_a_read_by_the_node_of_a_file_that_is_still_corrupted_counts() {
+        let root = tempfile::tempdir().unwrap();
+        let (data, path) = (DataDirectory::new(root.path().into()), |name| {
+            root.path().join(name)
+        });
+        for name in ["appended", "read", "replaced", "reverted", "untouched"] {
+            fs::write(path(name), b"bb").unwrap();
+        }
+        flip(&data, "reverted", 0);
+        assert!(data.revert().unwrap());
+        for name in ["appended", "read", "replaced", "untouched"] {
+            flip(&data, name, 0);
+            flip(&data, name, 1);
+        }
+        let mut appended = fs::File::options().append(true).open(path("appended")).unwrap();
+        io::Write::write_all(&mut appended, b"d").unwrap();
+        fs::write(path("new"), b"new").unwrap();
+        fs::rename(path("new"), path("replaced")).unwrap();
+        for name in ["read", "replaced", "reverted"] {
+            fs::read(path(name)).unwrap();
+        }
+        let (read, unread): (Vec<_>, Vec<_>) = data.corrupted_files().into_iter().partition(|it| it.was_read);
+        assert_eq!(
+            (read.len(), &*read[0].path, unread.len()),
+            (1, Path::new("read"), 4)
+        );
+    }
+
+    #[test]
+    fn a_memory_mapping_counts_as_a_read() {
+        use nix::sys::mman::{MapFlags, ProtFlags, mmap};
+
+        // The default temporary directory may be mounted with `noatime`.
+        let root = tempfile::tempdir_in("/dev/shm").unwrap();
+        let (data, path) = (DataDirectory::new(root.path().into()), root.path().join("db"));
+        fs::write(&path, b"bb").unwrap();
+        flip(&data, "db", 0);
+        let (file, length) = (fs::File::open(path).unwrap(), std::num::NonZeroUsize::MIN);
+        assert!(!data.is_corrupted());
+        // SAFETY: the kernel chooses an unused address, which is never accessed.
+        unsafe { mmap(None, length, ProtFlags::PROT_READ, MapFlags::MAP_SHARED, file, 0) }.unwrap();
+        assert!(data.is_corrupted() && data.corrupted_files()[0].was_read);
+    }
+
+    #[test]
+    fn links_logs_and_empty_files_are_not_listed() {
         let root = tempfile::tempdir().unwrap();
         let path = |name| root.path().join(name);
         fs::create_dir_all(path("data/wal")).unwrap();
-        for (name, text) in [("outside", "x"), ("data/wal/1", "x"), ("data/lock", "")] {
+        for (name, text) in [
+            ("outside", "x"),
+            ("data/wal/1", "x"),
+            ("data/lock", ""),
+            ("data/out", "x"),
+        ] {
             fs::write(path(name), text).unwrap();
         }
         std::os::unix::fs::symlink(path("outside"), path("data/file")).unwrap();
         std::os::unix::fs::symlink(root.path(), path("data/directory")).unwrap();
-        let data = DataDirectory::new(path("data"));
+        let data = DataDirectory::new(path("data")).without_logs(vec![path("data/out")]);
         assert_eq!(data.files().unwrap(), [Path::new("wal/1")]);
         assert_eq!(data.read("file".as_ref()).unwrap(), None);
     }

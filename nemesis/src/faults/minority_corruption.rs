@@ -4,7 +4,8 @@
 //!
 //! Only the nodes that the caller gave a [`DataDirectory`] are targeted, so the minority is the same throughout a run.
 //! The corruption outlasts the fault. It is reverted only if the node exits, so that the node can take part in later
-//! faults. The fault is confirmed if a file changed, and the node was restarted.
+//! faults. The fault is confirmed if a file changed, and the node was restarted. The node may read the file much
+//! later, so the data directory records that for the verdict.
 
 use std::io;
 use std::path::PathBuf;
@@ -26,6 +27,7 @@ const LISTED_MAX: usize = 5;
 
 struct MinorityCorruption {
     aim: Aim,
+    variant: &'static str,
     method: Method,
     pattern: &'static str,
     rng: ChaCha8Rng,
@@ -47,11 +49,16 @@ struct Backup {
 type Outcome<T = String> = Result<T, String>;
 
 pub(crate) fn build(aim: Aim) -> Box<dyn Fault> {
-    let Corruption { method, pattern, .. } = aim
+    let Corruption {
+        name,
+        method,
+        pattern,
+    } = aim
         .variant
         .corruption()
         .expect("only such variants are built here");
     Box::new(MinorityCorruption {
+        variant: name,
         method,
         pattern,
         // Stream 0 chooses the node.
@@ -139,7 +146,7 @@ impl MinorityCorruption {
                     format!("bit {bit} of byte {offset} was flipped in {name}"),
                 ),
             };
-            data.corrupt(file, original, corrupted)?;
+            data.corrupt(self.variant, file, original, corrupted)?;
             return Ok(Ok(done));
         }
         Ok(Err(format!(
@@ -227,11 +234,11 @@ impl MinorityCorruption {
 
 impl Backup {
     /// Restores the files that still exist and have changed.
-    fn restore(self, effects: &mut Effects) -> io::Result<Outcome> {
+    fn restore(self, variant: &'static str, effects: &mut Effects) -> io::Result<Outcome> {
         let mut restored = Vec::new();
         for (file, old) in self.files {
             if let Some(current) = self.data.read(&file)?.filter(|current| *current != old) {
-                self.data.corrupt(&file, current, old)?;
+                self.data.corrupt(variant, &file, current, old)?;
                 restored.push(file);
             }
         }
@@ -281,7 +288,9 @@ impl Fault for MinorityCorruption {
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         while let Some(backup) = self.backups.pop() {
             match accessible_data(arena, backup.node) {
-                Some(_) => self.while_down(arena, backup.node, |this| backup.restore(&mut this.effects))?,
+                Some(_) => self.while_down(arena, backup.node, |this| {
+                    backup.restore(this.variant, &mut this.effects)
+                })?,
                 None => self.report(backup.node, Err("a disk fault prevented the rollback".to_owned())),
             }
         }

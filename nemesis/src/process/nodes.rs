@@ -186,7 +186,7 @@ impl NodeProcesses {
         Ok(deaths)
     }
 
-    /// Whether a fault has corrupted files of a node, and let it run with them. Its exits are then expected.
+    /// Whether corrupted files can have affected a node. Its exits are then expected.
     #[must_use]
     pub fn is_corrupted(&self, node: Node) -> bool {
         self.data(node).is_some_and(|data| data.is_corrupted())

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use splitbrain_nemesis::data::CorruptedFile;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::Nodes as _;
 
@@ -16,9 +17,18 @@ const EXIT_POLL: Duration = Duration::from_secs(2);
 const SILENCE: Duration = Duration::from_secs(5);
 
 impl Cluster {
-    /// Whether a fault has corrupted files of this node, and let it run with them.
+    /// Whether corrupted files can have affected this node.
     pub(crate) fn is_corrupted(&self, node: Node) -> bool {
         self.processes().is_corrupted(node)
+    }
+
+    /// The corrupted files of all nodes.
+    pub(crate) fn corrupted_files(&self) -> Vec<(Node, CorruptedFile)> {
+        let of_node = |node| {
+            let files = self.processes().data(node).map(|data| data.corrupted_files());
+            files.into_iter().flatten().map(move |file| (node, file))
+        };
+        self.all_nodes().into_iter().flat_map(of_node).collect()
     }
 
     /// The corrupted nodes that have exited or do not respond.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splitbrain_consensus::NodeId;
+use splitbrain_nemesis::data::CorruptedFile;
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::network::ear::Heard;
 use splitbrain_nemesis::node::Node;
@@ -40,6 +41,7 @@ pub(super) struct Recorded {
     pub(super) deaths: Vec<Death>,
     /// The names of the nodes that ran with corrupted files.
     pub(super) corrupted: Vec<String>,
+    pub(super) corrupted_files: Vec<(Node, CorruptedFile)>,
     /// The faults that may remain in an existing cluster, and how to heal them.
     pub(super) unhealed: Option<String>,
     /// What the nodes said to each other, if somebody was to listen.
@@ -115,6 +117,9 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
             .flat_map(|node| supervisor::notes(NodeId(node.0))),
     );
     after.notes.extend(cluster.deployment.note());
+    // The teardown may read these files too.
+    let corrupted_files = cluster.corrupted_files();
+    after.notes.extend(corruption::file_notes(&corrupted_files));
     let heard = ear.map(capture::end);
     let tally = recorder_tally(recorder, &mut after);
     // From here on, times and limits are real.
@@ -164,6 +169,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     after.notes.extend(corrupted.iter().filter_map(exits_note));
     Ok(Recorded {
         corrupted: corrupted.iter().map(ToString::to_string).collect(),
+        corrupted_files,
         after,
         tally,
         log,

@@ -2,11 +2,17 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_nemesis::data::CorruptedFile;
+use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::Death;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
-use splitbrain_reports::results::{FaultRecord, RunResults, RunVerdict, SystemError};
+use splitbrain_reports::results::{Condition, FaultRecord, RunResults, RunVerdict, SystemError};
 
+use super::evidence::condition;
 use crate::output::plural;
+
+/// How many files a message lists.
+const LISTED_MAX: usize = 8;
 
 /// Whether a fault corrupts files on the fixed minority.
 pub(crate) fn corrupts_minority(fault: &FaultRecord) -> bool {
@@ -33,6 +39,45 @@ pub(crate) fn attribute(results: &mut RunResults, corrupted: &[String], anomaly_
         results.reason +=
             &format!("; this needed file corruption on {nodes}, unless it also happens without corrupt-file");
     }
+}
+
+fn list<'a>(files: impl Iterator<Item = &'a (Node, CorruptedFile)>) -> Option<String> {
+    let names: BTreeSet<String> = files
+        .map(|(node, file)| format!("`{}` on {node}", file.path.display()))
+        .collect();
+    let more = (names.len() > LISTED_MAX).then(|| format!("{} more", names.len() - LISTED_MAX));
+    let listed: Vec<String> = names.into_iter().take(LISTED_MAX).chain(more).collect();
+    (!listed.is_empty()).then(|| listed.join(", "))
+}
+
+/// The notes that name the corrupted files.
+pub(crate) fn file_notes(files: &[(Node, CorruptedFile)]) -> impl Iterator<Item = String> {
+    let notes = [
+        (true, "corrupted and read"),
+        (false, "corrupted but never read, and so not tested"),
+    ];
+    notes.into_iter().filter_map(|(was_read, title)| {
+        let names = list(files.iter().filter(|(_, file)| file.was_read == was_read))?;
+        Some(format!("{title}: {names}"))
+    })
+}
+
+/// The condition that each variant corrupted a file that its node then read.
+pub(crate) fn was_read(files: &[(Node, CorruptedFile)]) -> Option<Condition> {
+    let variants: BTreeSet<&str> = files.iter().map(|(_, file)| file.variant).collect();
+    let problem = |variant: &&str| {
+        let files = files.iter().filter(|(_, file)| file.variant == *variant);
+        let names = list(files.clone()).filter(|_| files.clone().all(|(_, file)| !file.was_read))?;
+        Some(format!(
+            "no node read a file that {variant} had corrupted: {names}"
+        ))
+    };
+    let problems: Vec<String> = variants.iter().filter_map(problem).collect();
+    let advice = || {
+        "give a pattern of files that the server reads after a restart, as in corrupt-file:minority-bit-flip:*.wal".to_owned()
+    };
+    let met = "nodes read corrupted files";
+    (!files.is_empty()).then(|| condition("corruption-read", met, &problems, advice))
 }
 
 /// A note about the exits of one corrupted node, if it had any.

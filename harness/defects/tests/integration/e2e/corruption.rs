@@ -7,8 +7,13 @@ use crate::support::{SERVER, Workspace};
 
 const FLIP: &str = "minority-bit-flip:state";
 const TRUNCATE: &str = "minority-truncated:state";
+const UNREAD: &str = "minority-bit-flip:unread";
 
 fn run(variant: &str, node: &str, reaction: &str) -> RunResults {
+    run_with_restart(variant, node, reaction, "true")
+}
+
+fn run_with_restart(variant: &str, node: &str, reaction: &str, on_restart: &str) -> RunResults {
     let workspace = Workspace::new();
     let system = format!(
         r#"name = 'corruptible'
@@ -21,6 +26,7 @@ fn run(variant: &str, node: &str, reaction: &str) -> RunResults {
         ready = {{ port = 7000 }}
         command = ['sh', '-c', '''
             mkdir -p {{{{ data }}}} && cd {{{{ data }}}} && echo $$ > pid
+            [ -e unread ] && {{ {on_restart}; }}; echo 'never read' > unread
             [ -e state ] || printf 'the intact state' > state
             [ "$(cat state)" = 'the intact state' ] || {{ echo 'bad checksum' >&2; {reaction}; }}
             [ {{{{ node }}}} = n1 ] && exec {SERVER} tcp correct . {{{{ ip }}}}:7000
@@ -59,6 +65,7 @@ fn a_node_that_refuses_to_start_gets_its_file_back() {
 fn a_node_that_repairs_itself_passes() {
     let results = run(FLIP, "n1", "rm state");
     assert_result(&results, RunVerdict::Pass, "the fault is verified");
+    assert_result(&results, RunVerdict::Pass, "corrupted and read: `state` on n1");
 }
 
 #[test]
@@ -93,10 +100,30 @@ fn the_exit_of_another_node_is_a_crash_that_needed_corruption() {
 }
 
 #[test]
+fn a_file_that_was_never_read_does_not_excuse_a_crash() {
+    let results = run_with_restart(UNREAD, "n2", "true", "kill -SEGV $$");
+    assert_eq!(
+        results.system_error,
+        Some(SystemError::Crash),
+        "{}",
+        results.reason
+    );
+    assert!(
+        !results.reason.contains("needed file corruption"),
+        "{}",
+        results.reason
+    );
+}
+
+#[test]
 fn a_corruption_without_effect_is_named() {
     for (variant, cause) in [
         ("minority-bit-flip:*.wal", "the pattern `*.wal` matches no file"),
         ("minority-rollback:state", "nothing to roll back"),
+        (
+            UNREAD,
+            "no node read a file that minority-bit-flip:unread had corrupted: `unread` on n1",
+        ),
     ] {
         assert_result(&run(variant, "n1", "exit 1"), RunVerdict::Unknown, cause);
     }

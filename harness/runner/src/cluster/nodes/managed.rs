@@ -297,6 +297,23 @@ impl Builder<'_> {
         Ok(command)
     }
 
+    /// The data directory of a node whose files may be corrupted.
+    fn corruptible_data(&self, cluster: &Cluster, node: Node) -> Result<Option<DataDirectory>> {
+        if !self.corruptible.contains(&node) {
+            return Ok(None);
+        }
+        let host = cluster.hosts().and_then(|hosts| hosts.0.get(node.index()));
+        let logs = self
+            .test
+            .spec()
+            .zip(host)
+            .map(|(spec, host)| spec.log_paths(host));
+        let logs = logs.transpose().map_err(|error| Failure::Usage(error.message))?;
+        Ok(Some(
+            DataDirectory::new(self.data(node)).without_logs(logs.unwrap_or_default()),
+        ))
+    }
+
     fn process(&self, cluster: &Cluster, node: Node, mount: Option<&Mount>) -> Result<NodeProcess> {
         let (test, name, namespace) = (self.test, node.to_string(), cluster.network.namespace(node));
         let logs = LogFiles {
@@ -307,11 +324,7 @@ impl Builder<'_> {
         let mut process = NodeProcess::new(node, self.command(cluster, node, test)?, logs, namespace)
             .map_err(unprepared)?
             .with_disk(mount.map(|mount| mount.disk().clone()))
-            .with_data(
-                self.corruptible
-                    .get(&node)
-                    .map(|_| DataDirectory::new(self.data(node))),
-            )
+            .with_data(self.corruptible_data(cluster, node)?)
             .supervising(is_supervised)
             .forwarding_termination(plan.is_some_and(|plan| plan.container.is_some()))
             // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.

@@ -1,0 +1,170 @@
+//! Whether a node has read its corrupted files.
+//!
+//! inotify(7) reports every read, but no memory mapping. The access time shows both, unless the file system does not
+//! maintain it. Neither identifies the process, so the harness must [discard](Reads::discard) its own reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{File, FileTimes};
+use std::io;
+use std::mem::MaybeUninit;
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
+
+use nix::sys::statfs::{FUSE_SUPER_MAGIC, fstatfs};
+use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
+
+/// A file that was corrupted at least once.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct CorruptedFile {
+    /// Its path from the data directory.
+    pub path: PathBuf,
+    /// The name of the fault's variant.
+    pub variant: &'static str,
+    /// Whether the node read it while it was corrupted.
+    pub was_read: bool,
+}
+
+/// A corrupted file that has not been read yet.
+#[derive(Debug)]
+struct Watch {
+    path: PathBuf,
+    variants: BTreeSet<&'static str>,
+    /// The open file, if reads update its access time.
+    file: Option<File>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Reads {
+    inotify: Option<OwnedFd>,
+    /// By watch descriptor, which identifies an inode.
+    watches: BTreeMap<i32, Watch>,
+    was_read: BTreeMap<(PathBuf, &'static str), bool>,
+    /// Whether the node can have noticed a corruption without a read that is observable.
+    is_inconclusive: bool,
+}
+
+/// Under `relatime`, the next read updates an access time that precedes the modification time.
+fn reset_access_time(file: &File) -> io::Result<()> {
+    file.set_times(FileTimes::new().set_accessed(UNIX_EPOCH))
+}
+
+fn was_accessed(file: &File) -> io::Result<bool> {
+    Ok(file.metadata()?.accessed()? != UNIX_EPOCH)
+}
+
+fn has_access_time(file: &File) -> io::Result<bool> {
+    // A FUSE disk does not see the reads that the page cache serves.
+    if fstatfs(file)?.filesystem_type() == FUSE_SUPER_MAGIC {
+        return Ok(false);
+    }
+    reset_access_time(file)?;
+    file.read_at(&mut [0], 0)?;
+    was_accessed(file)
+}
+
+impl Reads {
+    /// Watches a file that has just been corrupted. A change of its size is visible without a read.
+    pub(super) fn watch(
+        &mut self,
+        root: &Path,
+        path: &Path,
+        variant: &'static str,
+        is_resized: bool,
+    ) -> io::Result<()> {
+        let failed = |errno| {
+            let fix = "raise the sysctls fs.inotify.max_user_instances and fs.inotify.max_user_watches";
+            io::Error::other(format!("cannot watch {}: {errno}; {fix}", path.display()))
+        };
+        let file = File::open(root.join(path))?;
+        let file = has_access_time(&file)?.then_some(file);
+        self.is_inconclusive |= is_resized || file.is_none();
+        let inotify = match &self.inotify {
+            Some(inotify) => inotify,
+            None => {
+                let created = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK);
+                self.inotify.insert(created.map_err(failed)?)
+            }
+        };
+        let descriptor = inotify::add_watch(inotify, root.join(path), WatchFlags::ACCESS).map_err(failed)?;
+        let earlier = self.watches.remove(&descriptor);
+        let mut variants = earlier.map(|watch| watch.variants).unwrap_or_default();
+        variants.insert(variant);
+        let path = path.to_owned();
+        self.was_read.entry((path.clone(), variant)).or_default();
+        self.watches.insert(descriptor, Watch { path, variants, file });
+        self.discard()
+    }
+
+    /// The descriptors of the files that were read since the last call.
+    fn take_events(&self) -> BTreeSet<i32> {
+        let (mut buffer, mut descriptors) = ([MaybeUninit::uninit(); 1024], BTreeSet::new());
+        if let Some(inotify) = &self.inotify {
+            let mut events = inotify::Reader::new(inotify, &mut buffer);
+            while let Ok(event) = events.next() {
+                descriptors.extend(event.events().contains(ReadFlags::ACCESS).then_some(event.wd()));
+            }
+        }
+        descriptors
+    }
+
+    /// Records the reads since the last call as the node's.
+    pub(super) fn update(&mut self) {
+        let mut read = self.take_events();
+        for (descriptor, watch) in &self.watches {
+            match watch.file.as_ref().map_or(Ok(false), was_accessed) {
+                Ok(was_accessed) => read.extend(was_accessed.then_some(*descriptor)),
+                Err(_) => self.is_inconclusive = true,
+            }
+        }
+        for descriptor in read {
+            if let Some(Watch { path, variants, .. }) = self.unwatch(descriptor) {
+                let entries = variants
+                    .into_iter()
+                    .map(|variant| ((path.clone(), variant), true));
+                self.was_read.extend(entries);
+            }
+        }
+    }
+
+    /// Forgets the reads since the last [`update`](Self::update). The node must not have run meanwhile.
+    pub(super) fn discard(&self) -> io::Result<()> {
+        let mut files = self.watches.values().filter_map(|watch| watch.file.as_ref());
+        let reset = files.try_for_each(reset_access_time);
+        // inotify also reports a change of the access time as a read.
+        self.take_events();
+        reset
+    }
+
+    /// Stops watching a file whose corruption was reverted.
+    pub(super) fn forget(&mut self, path: &Path) {
+        let watches = self.watches.iter().filter(|(_, watch)| watch.path == path);
+        for descriptor in Vec::from_iter(watches.map(|(descriptor, _)| *descriptor)) {
+            self.unwatch(descriptor);
+        }
+    }
+
+    fn unwatch(&mut self, descriptor: i32) -> Option<Watch> {
+        // The kernel has already removed the watch of a deleted file.
+        let _ = inotify::remove_watch(self.inotify.as_ref()?, descriptor);
+        self.watches.remove(&descriptor)
+    }
+
+    /// Whether a corruption can have affected the node.
+    pub(super) fn may_have_effect(&mut self) -> bool {
+        self.update();
+        self.is_inconclusive || self.was_read.values().any(|was_read| *was_read)
+    }
+
+    pub(super) fn files(&mut self) -> Vec<CorruptedFile> {
+        self.update();
+        let file = |((path, variant), was_read): (&(PathBuf, &'static str), &bool)| CorruptedFile {
+            path: path.clone(),
+            variant,
+            was_read: *was_read,
+        };
+        self.was_read.iter().map(file).collect()
+    }
+}
