@@ -10,10 +10,11 @@ const TRUNCATE: &str = "minority-truncated:state";
 const UNREAD: &str = "minority-bit-flip:unread";
 
 fn run(variant: &str, node: &str, reaction: &str) -> RunResults {
-    run_with_restart(variant, node, reaction, "true")
+    run_with(variant, node, reaction, "true", "")
 }
 
-fn run_with_restart(variant: &str, node: &str, reaction: &str, on_restart: &str) -> RunResults {
+/// `on_restart` is a shell command that runs before the check, and `keys` are further keys of the fault.
+fn run_with(variant: &str, node: &str, reaction: &str, on_restart: &str, keys: &str) -> RunResults {
     let workspace = Workspace::new();
     let system = format!(
         r#"name = 'corruptible'
@@ -35,7 +36,7 @@ fn run_with_restart(variant: &str, node: &str, reaction: &str, on_restart: &str)
     workspace.write("system.toml", &system);
     let schedule = format!(
         "wait-for-load = true
-        fault = [{{ kind = 'corrupt-file', variant = '{variant}', nodes = ['{node}'], start = '1s', stop = '2s' }}]"
+        fault = [{{ kind = 'corrupt-file', variant = '{variant}', nodes = ['{node}'], start = '1s', stop = '2s'{keys} }}]"
     );
     workspace.write("faults.toml", &schedule);
     let line = "run system.toml --json --time-limit 3s --rate 60 --seed 1 --schedule faults.toml";
@@ -51,8 +52,10 @@ fn assert_result(results: &RunResults, verdict: RunVerdict, text: &str) {
 
 #[test]
 fn a_node_that_refuses_to_start_gets_its_file_back() {
+    // Only an exit during the fault reverts the file, and a restart takes long on a busy host.
+    let until = ", until = { event = 'ack', on = 'n1', count = 10, within-ms = 60000 }";
     for (variant, reaction) in [(FLIP, "exit 1"), (TRUNCATE, "exit 0")] {
-        let results = run(variant, "n1", reaction);
+        let results = run_with(variant, "n1", reaction, "true", until);
         assert_result(
             &results,
             RunVerdict::Pass,
@@ -101,7 +104,7 @@ fn the_exit_of_another_node_is_a_crash_that_needed_corruption() {
 
 #[test]
 fn a_file_that_was_never_read_does_not_excuse_a_crash() {
-    let results = run_with_restart(UNREAD, "n2", "true", "kill -SEGV $$");
+    let results = run_with(UNREAD, "n2", "true", "kill -SEGV $$", "");
     assert_eq!(
         results.system_error,
         Some(SystemError::Crash),
