@@ -90,11 +90,15 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         repetitions: test.schedule.repeat.filter(|times| times.get() > 1),
         whole: trials.whole,
         same_nodes: found.origin == Origin::SameNodes,
-        from_diagnosis: found.origin == Origin::Diagnosis,
+        from_diagnosis: matches!(found.origin, Origin::Diagnosis | Origin::Episode),
         times: trials.times,
         miss: rule::miss(trials.whole.rate(), trials.times),
         again: trials.fresh.unwrap_or(trials.whole),
-        is_smaller: Some(trials.fresh.is_some() || found.origin == Origin::Diagnosis),
+        is_smaller: Some(
+            trials.fresh.is_some()
+                || found.origin == Origin::Diagnosis
+                || test.schedule.once().events.len() < stored.test.schedule.once().events.len(),
+        ),
         end: found.end,
         runs: trials.bench.player.runs(),
         seconds: trials.bench.player.elapsed().as_secs_f64(),

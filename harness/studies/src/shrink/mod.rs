@@ -274,6 +274,8 @@ enum Origin {
     SameNodes,
     /// A part of the original.
     Diagnosis,
+    /// Some or all of its triggered faults, repeated.
+    Episode,
 }
 
 /// Measures the run at each speed, until it fails in most of its repetitions.
@@ -402,7 +404,7 @@ fn measure(
             .is_none_or(|it| it.measured.tally.rate() < measured.tally.rate());
         let origin = match same_nodes {
             true => Origin::SameNodes,
-            false if is_episode => Origin::Diagnosis,
+            false if is_episode => Origin::Episode,
             false => Origin::Original,
         };
         let whole = Whole { measured, origin };

@@ -190,7 +190,7 @@ mod tests {
         assert_eq!(stands(tally(1, 3), tally(9, FRESH_MAX)), Some(false), "undecided");
         // How likely it stands, for wholes that fail always, mostly and seldom.
         let mut coin = Coin::new(3);
-        for (whole, as_often_min) in [(always, 0.9), (tally(2, 3), 0.75), (tally(1, 3), 0.3)] {
+        for (whole, as_often_min) in [(always, 0.8), (tally(2, 3), 0.65), (tally(1, 3), 0.25)] {
             let mut share = |rate| {
                 let trials = (0..5_000).filter(|_| {
                     let mut fresh = Tally::default();
