@@ -479,6 +479,7 @@ mod tests {
             cell: Cell::not_tested("raft", "lease", ""),
             held: Some(Consistency::ALL[2..].to_vec()),
             is_missed: false,
+            is_unexcused: false,
         };
         let strongest = |scenario, have_moved| strongest(&runs, &[scenario], have_moved).unwrap();
         assert_eq!(strongest(&stale, true), Some(Consistency::OrderedSequential));

@@ -43,6 +43,8 @@ pub(in crate::compare) struct Observation {
     pub(in crate::compare) held: Option<Vec<Consistency>>,
     /// Whether another run may add something, because the condition of the scenario did not arise in this one.
     pub(in crate::compare) is_missed: bool,
+    /// Whether it violates a claim that the run itself did not check, because the scenario breaks its assumption.
+    pub(in crate::compare) is_unexcused: bool,
 }
 
 impl Observation {
@@ -51,6 +53,7 @@ impl Observation {
             cell: Cell::not_tested(label, read_mode, reason),
             held: None,
             is_missed: false,
+            is_unexcused: false,
         }
     }
 }
@@ -137,6 +140,7 @@ impl Finished<'_> {
                     cell,
                     held: None,
                     is_missed: true,
+                    is_unexcused: false,
                 };
             }
         }
@@ -146,11 +150,12 @@ impl Finished<'_> {
         let model = held
             .iter()
             .find(|model| is_reportable(**model, &claim.claim, have_moved));
-        let unexcused = is_assumption_broken
+        let unexcused = (is_assumption_broken && info.claim == Consistency::Linearizable.name())
             .then(|| self.unexcused(&part, &claim.read_mode))
             .flatten();
+        let is_unexcused = unexcused.is_some();
         cell.outcome = match &refutation {
-            _ if is_violated || unexcused.is_some() => Outcome::Violation,
+            _ if is_violated || is_unexcused => Outcome::Violation,
             None => Outcome::Held,
             Some(_) if is_assumption_broken => Outcome::AssumptionBroken,
             Some(_) => Outcome::Allowed,
@@ -182,6 +187,7 @@ impl Finished<'_> {
         Observation {
             cell,
             held: (!is_assumption_broken).then_some(held),
+            is_unexcused,
             // An anomaly replaces neither a measurement nor the evidence of its run.
             is_missed: !is_tested && self.scenario.is_measurement() || self.is_starved(),
         }

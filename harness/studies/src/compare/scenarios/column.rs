@@ -1,5 +1,6 @@
 //! The results of one scenario, over all systems and repetitions.
 
+use splitbrain_reports::assessment::{Assessment, Finding, FindingKind};
 use splitbrain_reports::comparison::{Outcome, Run};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 use splitbrain_runner::history::read_nemesis;
@@ -97,23 +98,34 @@ impl Column {
             .any(|mode| self.observation(label, mode.name).is_some_and(|it| it.is_missed))
     }
 
-    pub(super) fn add(&mut self, job: &Job<'_>, child: &ChildRun, directory: &ComparisonFolder) {
+    pub(super) fn add(
+        &mut self,
+        job: &Job<'_>,
+        child: &ChildRun,
+        directory: &ComparisonFolder,
+        assessment: &mut Assessment,
+    ) {
         let (subject, planned, group) = (job.subject, &job.run, &job.group);
         let label = subject.entrant.label();
         let mut run = child.summary(&label, &planned.test, directory);
         let stored = child.stored.as_ref().zip(run.report.as_deref());
         match stored.map(|(stored, report)| self.observe(job, stored, report)) {
             Some(Ok(observations)) => {
-                // Under a broken assumption, the run itself checks a weaker claim.
-                let violated = observations
-                    .iter()
-                    .find(|it| it.cell.outcome == Outcome::Violation);
-                if let Some(it) = violated.filter(|_| run.verdict != RunVerdict::Violation) {
+                for Observation { cell, .. } in observations.iter().filter(|it| it.is_unexcused) {
                     run.verdict = RunVerdict::Violation;
                     run.reason = format!(
                         "the stalled clock does not explain this {} read: {}",
-                        it.cell.read_mode, it.cell.reason
+                        cell.read_mode, cell.reason
                     );
+                    let mut finding = Finding::new(
+                        FindingKind::Violation,
+                        &cell.read_mode,
+                        "linearizable",
+                        &run.reason,
+                    );
+                    finding.anomaly.clone_from(&cell.anomaly);
+                    finding.run = child.stored.as_ref().map(|it| it.directory.clone());
+                    assessment.findings.push(finding);
                 }
                 for observation in observations {
                     self.record(observation);

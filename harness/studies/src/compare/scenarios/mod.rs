@@ -143,7 +143,9 @@ impl Selection {
                     column.is_interrupted |= child.is_none();
                     child.iter().for_each(|child| child.add_to(assessments, &label));
                     match child {
-                        Some(child) => column.add(job, &child, directory),
+                        Some(child) => {
+                            column.add(job, &child, directory, assessments.entry(label).or_default());
+                        }
                         None => column.skip(&label, &job.group, "the comparison was interrupted"),
                     }
                 }
