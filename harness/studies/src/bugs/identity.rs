@@ -20,6 +20,9 @@ pub(crate) struct Identity {
     pub(crate) first_bad_build: Build,
     /// Other suspects of a run which shrinking showed to be this bug, with the build of that run.
     aliases: Vec<(Faults, Build)>,
+    /// The faults that it seemed to need, before it occurred without any. They make it more frequent on every build.
+    #[serde(default)]
+    former_faults: Faults,
     /// The source line of its crash, in the latest build that showed it.
     location: Option<(String, Build)>,
 }
@@ -34,6 +37,7 @@ impl Identity {
             is_shrunk: false,
             first_bad_build: build.clone(),
             aliases: Vec::new(),
+            former_faults: Faults::new(),
             location: found.location.clone().map(|it| (it, build.clone())),
         }
     }
@@ -74,6 +78,7 @@ impl Identity {
     /// The same as [`Self::explains`] for an occurrence that shrinking has shown to need these faults.
     pub(crate) fn explains_shrunk(&self, found: &Occurrence, needs: &Faults, build: &Build) -> bool {
         (self.faults == *needs
+            || !needs.is_empty() && self.former_faults == *needs
             || !self.is_shrunk && self.has_cause(found, build)
             || self.loses_faults(found, build))
             && self.has_symptom(found, build)
@@ -84,6 +89,10 @@ impl Identity {
         if is_same(build, &self.first_bad_build) && (self.faults.is_empty() || !self.is_shrunk && is_suspect)
         {
             // It occurs under all faults if it needs none, and may need any of its suspects until it is shrunk.
+            return true;
+        }
+        if self.former_faults.is_subset(&found.preceding) && !self.former_faults.is_disjoint(&found.suspects)
+        {
             return true;
         }
         let is_alias = |(suspects, of): &(Faults, Build)| *suspects == found.suspects && of == build;
@@ -130,9 +139,9 @@ impl Identity {
             self.location = Some((location.clone(), build.clone()));
         }
         if self.loses_faults(found, build) {
-            (self.faults, self.is_shrunk) = (Faults::new(), true);
+            (self.former_faults, self.is_shrunk) = (std::mem::take(&mut self.faults), true);
         }
-        if let Some(needs) = needs {
+        if let Some(needs) = needs.filter(|_| self.former_faults.is_empty()) {
             (self.faults, self.is_shrunk) = (needs.clone(), true);
             if !self.has_cause(found, build) {
                 self.aliases.retain(|(_, of)| of == build);

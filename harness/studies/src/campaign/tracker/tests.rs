@@ -505,6 +505,11 @@ fn a_bug_that_its_first_build_also_shows_without_faults_stays_one_entry() {
         .expect(&[State::Open], Exit::Pass);
     let bug = story.ledger_of(3).bugs.remove(0);
     assert!(bug.identity.faults.is_empty() && bug.needs_investigation());
+    story
+        .on("next")
+        .fail(0, &Symptom::Updates, "kill")
+        .expect(&[State::Open], Exit::Pass);
+    story.shrink("kill", 4, 4).expect(&[State::Open], Exit::Pass);
     with_loss(4, 4)
         .on("next")
         .fail(1, &Symptom::Updates, "")
