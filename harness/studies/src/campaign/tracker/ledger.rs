@@ -210,7 +210,7 @@ impl Ledger {
         }
         for ((at, _), (found, read_modes)) in stale {
             let (bug, build) = (&mut self.bugs[at], context.builds.of(&found.reproducer.target));
-            for read_mode in bug.read_modes.add_run(&read_modes, &build) {
+            for read_mode in bug.read_modes.add_run(&read_modes, &found.reproducer, &build) {
                 bug.spread_to(format!("the read mode {read_mode}"), context.name);
             }
         }

@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::build::Build;
 
+use super::reproducer::Reproducer;
 use crate::bugs::FailureRate;
 
 /// A read mode was fixed if its absence would have at most this probability otherwise.
@@ -20,28 +21,35 @@ struct Affected {
     build: Build,
     /// How many runs that showed the bug did so in this read mode.
     rate: FailureRate,
-    /// The builds of the later runs that showed it only in other read modes.
-    absences: Vec<Build>,
+    /// How many later runs tested this read mode on other builds, and showed the bug only in others.
+    absences: u32,
+    /// The build of the latest of them, and how many it had.
+    latest_absences: (Build, u32),
 }
 
 impl ReadModes {
     /// Adds a run that showed the bug in these read modes, and returns those to which it has returned.
-    pub(super) fn add_run(&mut self, shown: &[&str], build: &Build) -> Vec<String> {
+    pub(super) fn add_run(&mut self, shown: &[&str], test: &Reproducer, build: &Build) -> Vec<String> {
         let mut returned = Vec::new();
         for known in &mut self.0 {
+            let (latest, count) = &known.latest_absences;
+            let on_this_build = if latest == build { *count } else { 0 };
             if !shown.contains(&known.read_mode.as_str()) {
                 match known.build == *build {
+                    _ if !test.has_read_mode(&known.read_mode) => {}
                     true => known.rate.runs += 1,
-                    false => known.absences.push(build.clone()),
+                    false => {
+                        (known.absences, known.latest_absences) =
+                            (known.absences + 1, (build.clone(), on_this_build + 1));
+                    }
                 }
                 continue;
             }
-            let absences = std::mem::take(&mut known.absences);
-            let on_other_builds = absences.iter().filter(|it| *it != build).count() as u32;
-            match known.rate.chance_of_clean(on_other_builds) <= ABSENCE_RISK {
+            match known.rate.chance_of_clean(known.absences - on_this_build) <= ABSENCE_RISK {
                 true => returned.push(known.read_mode.clone()),
-                false => known.rate.runs += absences.len() as u32,
+                false => known.rate.runs += known.absences,
             }
+            (known.absences, known.latest_absences) = Default::default();
             (known.rate.failed, known.rate.runs) = (known.rate.failed + 1, known.rate.runs + 1);
             known.build.clone_from(build);
         }
@@ -51,7 +59,8 @@ impl ReadModes {
                     read_mode: (*read_mode).to_owned(),
                     build: build.clone(),
                     rate: FailureRate { failed: 1, runs: 1 },
-                    absences: Vec::new(),
+                    absences: 0,
+                    latest_absences: Default::default(),
                 });
             }
         }

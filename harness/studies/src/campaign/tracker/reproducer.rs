@@ -107,6 +107,15 @@ impl Reproducer {
         })
     }
 
+    /// Whether its clients use this read mode. A test that names none has all.
+    pub(super) fn has_read_mode(&self, name: &str) -> bool {
+        let named = self
+            .arguments
+            .iter()
+            .find_map(|it| it.strip_prefix("--read-mode="));
+        named.is_none_or(|list| list.split(',').any(|it| it == name))
+    }
+
     /// Identifies the test, whatever its target and its rate.
     pub(super) fn id(&self) -> String {
         let text = serde_json::to_string(&(&self.arguments, &self.schedule)).expect("they are strings");

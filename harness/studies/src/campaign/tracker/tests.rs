@@ -518,7 +518,7 @@ fn a_bug_that_its_first_build_also_shows_without_faults_stays_one_entry() {
 
 #[test]
 fn a_bug_that_returns_to_one_of_its_read_modes_is_news() {
-    let stale = |story: &mut Story, build: &str, read_modes: &[&str]| {
+    let stale = |story: &mut Story, (build, tested): (&str, &str), read_modes: &[&str]| {
         let symptoms = Vec::from_iter(read_modes.iter().map(|mode| Symptom::StaleReads {
             subject: (*mode).to_owned(),
             rule: "linearizable".to_owned(),
@@ -535,16 +535,22 @@ fn a_bug_that_returns_to_one_of_its_read_modes_is_news() {
                 ..found.occurrences[0].clone()
             };
             found.occurrences = symptoms.iter().map(occurrence).collect();
+            found.reproducer.arguments = vec![format!("--read-mode={tested}")];
         }
     };
-    for (partial_fix, exit) in [("a", Exit::Pass), ("b", Exit::Violation)] {
+    let both = "lease,read-index";
+    for (partial_fix, exit) in [
+        (("a", both), Exit::Pass),
+        (("b", "read-index"), Exit::Pass),
+        (("b", both), Exit::Violation),
+    ] {
         let mut story = Story::default();
-        stale(&mut story, "a", &["lease", "read-index"]);
+        stale(&mut story, ("a", both), &["lease", "read-index"]);
         stale(&mut story, partial_fix, &["read-index"]);
         story.expect(&[State::Open], Exit::Pass);
-        stale(&mut story, "c", &["lease", "read-index"]);
+        stale(&mut story, ("c", both), &["lease", "read-index"]);
         story.expect(&[State::Open], exit);
-        stale(&mut story, "d", &["lease", "read-index"]);
+        stale(&mut story, ("d", both), &["lease", "read-index"]);
         story.expect(&[State::Open], Exit::Pass);
     }
 }
