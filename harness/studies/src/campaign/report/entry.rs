@@ -33,6 +33,9 @@ pub(crate) struct Entry {
     pub(crate) last_seen: String,
     pub(crate) first_bad_build: Build,
     pub(crate) last_good_build: Option<Build>,
+    /// Where a bisection starts if no good build is known.
+    #[serde(skip)]
+    previous_build: Option<Build>,
     pub(crate) runs: u64,
     pub(crate) failure_rate: FailureRate,
     pub(crate) clean_replays: usize,
@@ -92,6 +95,7 @@ impl Entry {
             last_seen: bug.last_seen.clone(),
             first_bad_build: bug.identity.first_bad_build.clone(),
             last_good_build: bug.last_good_build.clone(),
+            previous_build: bug.previous_build.clone(),
             runs: bug.runs,
             failure_rate: bug.reproducers.first().map(|it| it.rate).unwrap_or_default(),
             clean_replays: bug.clean_replays(),
@@ -124,6 +128,7 @@ impl Entry {
         let good = self
             .last_good_build
             .as_ref()
+            .or(self.previous_build.as_ref())
             .filter(|it| self.state < State::Open && **it != Build::default());
         self.bisect = path.zip(good).map(|(run, good)| {
             let [good, bad] = match [good, &self.first_bad_build].map(revision) {

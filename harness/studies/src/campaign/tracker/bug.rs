@@ -63,6 +63,9 @@ pub(crate) struct Bug {
     pub(crate) fixed_on: Option<String>,
     /// The build before the one with which it appeared or returned.
     pub(crate) last_good_build: Option<Build>,
+    /// The build before its first one, if no test of it has passed. It may have the bug too.
+    #[serde(default)]
+    pub(crate) previous_build: Option<Build>,
     /// The number of runs that showed it.
     pub(crate) runs: u64,
     pub(crate) example: Option<StoredRun>,
@@ -132,6 +135,7 @@ impl Bug {
             fixed_on: None,
 
             last_good_build: None,
+            previous_build: None,
             runs: 0,
             example: None,
             selector: String::new(),

@@ -271,9 +271,8 @@ impl Ledger {
                 .builds
                 .get(&seen.found.reproducer.target.key())
                 .and_then(|it| it.iter().rev().nth(1));
-            bug.last_good_build = last_good
-                .clone()
-                .or(previous.filter(|_| passed.is_none()).cloned());
+            bug.last_good_build.clone_from(&last_good);
+            bug.previous_build = previous.filter(|_| passed.is_none()).cloned();
             while self.bugs.iter().any(|known| known.id == bug.id) {
                 bug.id = Bug::id_of(&bug.id);
             }

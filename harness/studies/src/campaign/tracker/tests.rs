@@ -583,5 +583,8 @@ fn a_bug_that_only_a_repetition_shows_can_be_bisected_from_the_previous_build() 
     };
     found.unit = None;
     let bug = story.ledger_of(3).bugs.remove(1);
-    assert_eq!(bug.last_good_build.unwrap().label.as_deref(), Some("bad"));
+    assert_eq!(
+        (bug.last_good_build, bug.previous_build.unwrap().label.as_deref()),
+        (None, Some("bad"))
+    );
 }
