@@ -1,6 +1,7 @@
 //! Secrets: the values that templates read from the environment with `secret('NAME')`. They must not be stored or printed.
 
 use std::borrow::Cow;
+use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
 /// What replaces a secret in a message.
@@ -76,7 +77,9 @@ fn mask_truncated<'a>(mut text: Cow<'a, str>, secret: &str) -> Cow<'a, str> {
         let common = one.zip(other).take_while(|(one, other)| one == other);
         common.map(|(one, _)| one.len_utf8()).sum()
     }
-    if secret.len() <= PART_BYTES_MIN {
+    // The path of a secret file shares its beginning with paths that messages must show.
+    let is_file = || secret.starts_with('/') && Path::new(secret).exists();
+    if secret.len() <= PART_BYTES_MIN || is_file() {
         return text;
     }
     // Each replacement shortens the text.
@@ -105,6 +108,13 @@ mod tests {
         let (head, tail) = (&secret[..20], &secret[10..]);
         assert_eq!(redact(&format!("{tail} and {head}…")), "[secret] and [secret]…");
         assert_eq!(redact("0123456789 is too common"), "0123456789 is too common");
+    }
+
+    #[test]
+    fn the_directory_of_a_secret_file_stays_visible() {
+        add(concat!(env!("CARGO_MANIFEST_DIR"), "/src/secrets.rs"));
+        let other = concat!(env!("CARGO_MANIFEST_DIR"), "/store");
+        assert_eq!(redact(other), other);
     }
 
     #[test]
