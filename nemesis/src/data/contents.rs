@@ -58,6 +58,20 @@ impl Contents {
         self.bytes.len() as u64
     }
 
+    /// Its first bytes that differ from `other`, with their offset.
+    pub(super) fn first_difference(&self, other: &Self) -> Option<(u64, Vec<u8>)> {
+        const BYTES_MAX: usize = 16;
+        let offset = self
+            .bytes
+            .iter()
+            .zip(&other.bytes)
+            .position(|(own, other)| own != other)?;
+        Some((
+            offset as u64,
+            self.bytes[offset..].iter().take(BYTES_MAX).copied().collect(),
+        ))
+    }
+
     /// These contents with one bit flipped. `offset` must be less than [`used`](Self::used).
     pub(crate) fn flipped(&self, offset: u64, bit: u64) -> Self {
         let mut bytes = self.bytes.clone();

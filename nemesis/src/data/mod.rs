@@ -142,7 +142,15 @@ impl DataDirectory {
             )));
         }
         let State { reads, changes, .. } = &mut *self.state();
-        reads.watch(&self.root, file, variant, original.size() != corrupted.size())?;
+        reads.watch(
+            &self.root,
+            file,
+            variant,
+            (
+                original.size() != corrupted.size(),
+                corrupted.first_difference(&original),
+            ),
+        )?;
         changes.push_back(Change {
             file: file.to_owned(),
             original,
@@ -229,6 +237,20 @@ mod tests {
             (read.len(), &*read[0].path, unread.len()),
             (1, Path::new("read"), 4)
         );
+    }
+
+    #[test]
+    fn a_read_after_a_write_counts_only_if_the_corrupted_bytes_remain() {
+        for appends in [true, false] {
+            let root = tempfile::tempdir().unwrap();
+            let (data, path) = (DataDirectory::new(root.path().into()), root.path().join("db"));
+            fs::write(&path, b"bb").unwrap();
+            flip(&data, "db", 0);
+            let file = fs::File::options().write(true).append(appends).open(&path);
+            io::Write::write_all(&mut file.unwrap(), b"new").unwrap();
+            fs::read(path).unwrap();
+            assert_eq!(data.corrupted_files()[0].was_read, appends);
+        }
     }
 
     #[test]

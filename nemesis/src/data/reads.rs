@@ -34,10 +34,28 @@ struct Watch {
     variants: BTreeSet<&'static str>,
     /// The open file, if reads update its access time.
     file: Option<File>,
+    /// Some corrupted bytes, which show whether a modification has replaced them.
+    sample: Option<Sample>,
+    is_modified: bool,
+}
+
+/// Bytes of a file, with their offset.
+pub(super) type Sample = (u64, Vec<u8>);
+
+impl Watch {
+    fn has_sample(&self, root: &Path) -> bool {
+        self.sample.as_ref().is_none_or(|(offset, expected)| {
+            let mut found = vec![0; expected.len()];
+            let read =
+                File::open(root.join(&self.path)).and_then(|file| file.read_exact_at(&mut found, *offset));
+            read.is_ok() && found == *expected
+        })
+    }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Reads {
+    root: PathBuf,
     inotify: Option<OwnedFd>,
     /// By watch descriptor, which identifies an inode.
     watches: BTreeMap<i32, Watch>,
@@ -72,7 +90,7 @@ impl Reads {
         root: &Path,
         path: &Path,
         variant: &'static str,
-        is_resized: bool,
+        (is_resized, sample): (bool, Option<Sample>),
     ) -> io::Result<()> {
         let failed = |errno| {
             let fix = "raise the sysctls fs.inotify.max_user_instances and fs.inotify.max_user_watches";
@@ -88,31 +106,51 @@ impl Reads {
                 self.inotify.insert(created.map_err(failed)?)
             }
         };
-        let descriptor = inotify::add_watch(inotify, root.join(path), WatchFlags::ACCESS).map_err(failed)?;
+        let descriptor =
+            inotify::add_watch(inotify, root.join(path), WatchFlags::ACCESS | WatchFlags::MODIFY)
+                .map_err(failed)?;
         let earlier = self.watches.remove(&descriptor);
         let mut variants = earlier.map(|watch| watch.variants).unwrap_or_default();
         variants.insert(variant);
         let path = path.to_owned();
         self.was_read.entry((path.clone(), variant)).or_default();
-        self.watches.insert(descriptor, Watch { path, variants, file });
+        self.watches.insert(
+            descriptor,
+            Watch {
+                path,
+                variants,
+                file,
+                sample,
+                is_modified: false,
+            },
+        );
+        root.clone_into(&mut self.root);
         self.discard()
     }
 
-    /// The descriptors of the files that were read since the last call.
-    fn take_events(&self) -> BTreeSet<i32> {
-        let (mut buffer, mut descriptors) = ([MaybeUninit::uninit(); 1024], BTreeSet::new());
+    /// The events since the last call, in order: the descriptor of a file, and whether it was read or else modified.
+    fn take_events(&self) -> Vec<(i32, bool)> {
+        let (mut buffer, mut all) = ([MaybeUninit::uninit(); 1024], Vec::new());
         if let Some(inotify) = &self.inotify {
             let mut events = inotify::Reader::new(inotify, &mut buffer);
             while let Ok(event) = events.next() {
-                descriptors.extend(event.events().contains(ReadFlags::ACCESS).then_some(event.wd()));
+                let is_wanted = event.events().intersects(ReadFlags::ACCESS | ReadFlags::MODIFY);
+                all.extend(is_wanted.then(|| (event.wd(), event.events().contains(ReadFlags::ACCESS))));
             }
         }
-        descriptors
+        all
     }
 
     /// Records the reads since the last call as the node's.
     pub(super) fn update(&mut self) {
-        let mut read = self.take_events();
+        let mut read = BTreeSet::new();
+        for (descriptor, is_read) in self.take_events() {
+            if is_read {
+                read.insert(descriptor);
+            } else if let Some(watch) = self.watches.get_mut(&descriptor) {
+                watch.is_modified |= !read.contains(&descriptor);
+            }
+        }
         for (descriptor, watch) in &self.watches {
             match watch.file.as_ref().map_or(Ok(false), was_accessed) {
                 Ok(was_accessed) => read.extend(was_accessed.then_some(*descriptor)),
@@ -120,12 +158,19 @@ impl Reads {
             }
         }
         for descriptor in read {
-            if let Some(Watch { path, variants, .. }) = self.unwatch(descriptor) {
-                let entries = variants
-                    .into_iter()
-                    .map(|variant| ((path.clone(), variant), true));
-                self.was_read.extend(entries);
+            let Some(watch) = self.unwatch(descriptor) else {
+                continue;
+            };
+            if watch.is_modified && !watch.has_sample(&self.root) {
+                // The corrupted bytes are gone, but the node may have read them before that.
+                self.is_inconclusive = true;
+                continue;
             }
+            let entries = watch
+                .variants
+                .iter()
+                .map(|variant| ((watch.path.clone(), *variant), true));
+            self.was_read.extend(entries);
         }
     }
 
