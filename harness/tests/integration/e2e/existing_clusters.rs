@@ -205,6 +205,8 @@ fn a_repeated_sigterm_does_not_interrupt_the_healing() {
     wait_until("the fault is injected", || workspace.path("fault").exists());
     signal(&child, Signal::SIGTERM);
     wait_until("the healing begins", || workspace.path("blocked").exists());
+    // An earlier signal would be ignored as a duplicate.
+    std::thread::sleep(std::time::Duration::from_millis(1_100));
     signal(&child, Signal::SIGTERM);
     workspace.write("released", "");
     finish(child, 143);

@@ -39,8 +39,10 @@ fn run_with(variant: &str, node: &str, reaction: &str, on_restart: &str, keys: &
         fault = [{{ kind = 'corrupt-file', variant = '{variant}', nodes = ['{node}'], start = '1s', stop = '2s'{keys} }}]"
     );
     workspace.write("faults.toml", &schedule);
-    let line = "run system.toml --json --time-limit 3s --rate 60 --seed 1 --schedule faults.toml";
-    serde_json::from_str(&workspace.execute(line).1).unwrap()
+    // The default temporary directory may be mounted with `noatime`.
+    let store = tempfile::tempdir_in("/dev/shm").unwrap();
+    let line = "run system.toml --json --time-limit 3s --rate 60 --seed 1 --schedule faults.toml --store";
+    serde_json::from_str(&workspace.execute(&format!("{line} {}", store.path().display())).1).unwrap()
 }
 
 #[track_caller]
