@@ -207,7 +207,9 @@ impl Watch {
 }
 
 fn parse(namespace: &Namespace, line: &[u8]) -> Result<Response, Lost> {
-    let parsed: Line = namespace.decode(line).map_err(failed)?;
+    let parsed: Line = namespace
+        .decode(line)
+        .map_err(|error| malformed(error.to_string()))?;
     parsed.result.ok_or_else(|| failed(String::from_utf8_lossy(line)))
 }
 
@@ -281,6 +283,8 @@ mod tests {
         assert!(text.contains("revisions before 7"), "{text}");
         assert!(events(true, r#"{"canceled":true,"cancel_reason":"permission denied"}"#).is_err());
         let failure = br#"{"error":{"message":"etcdserver: no leader"}}"#;
-        assert!(parse(&Namespace::default(), failure).is_err());
+        let code = |line: &[u8]| parse(&Namespace::default(), line).err().map(|(code, _)| code);
+        assert_eq!(code(failure), Some(ErrorCode::CRASH));
+        assert_eq!(code(br#"{"result":{"events":7}}"#), Some(malformed("").0));
     }
 }

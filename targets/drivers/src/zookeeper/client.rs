@@ -21,7 +21,7 @@ use super::jute::{
 use super::status::epoch;
 use super::{Access, QUORUM, SESSION_TIMEOUT_MS, SYNC_LOCAL};
 use crate::call::{Call, Completion};
-use crate::client::{UNAUTHORIZED, malformed};
+use crate::client::{UNAUTHORIZED, is_malformed, malformed};
 use crate::driver::{Connection, Endpoint};
 use crate::optimistic::{Lost, without_effect};
 use crate::stream::Stream;
@@ -313,6 +313,7 @@ impl ZooKeeperConn {
             Ok(frame)
         };
         match timeout_at(self.deadline, received).await {
+            Ok(Err(error)) if is_malformed(&error) => Err(malformed(error.to_string())),
             Ok(received) => received.map_err(|error| broke(format!("the connection failed: {error}"))),
             Err(_) => Err(late()),
         }
