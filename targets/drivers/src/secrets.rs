@@ -1,6 +1,7 @@
 //! Secrets: the values that templates read from the environment with `secret('NAME')`. They must not be stored or printed.
 
 use std::borrow::Cow;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
@@ -60,40 +61,47 @@ pub fn known() -> Vec<String> {
 #[must_use]
 pub fn redact(text: &str) -> Cow<'_, str> {
     let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
-    let text = known
-        .iter()
-        .fold(Cow::from(text), |text, secret| match text.contains(secret) {
-            true => text.replace(secret, MASK).into(),
-            false => text,
-        });
-    known
-        .iter()
-        .fold(text, |text, secret| mask_truncated(text, secret))
+    // All are located before any is replaced, because two secrets may overlap or begin alike.
+    let mut ranges = Vec::from_iter(known.iter().flat_map(|secret| occurrences(text, secret)));
+    if ranges.is_empty() {
+        return text.into();
+    }
+    ranges.sort_by_key(|range| range.start);
+    let (mut masked, mut end) = (String::new(), 0);
+    for range in ranges {
+        if range.start >= end {
+            masked += &text[end..range.start];
+            masked += MASK;
+        }
+        end = end.max(range.end);
+    }
+    (masked + &text[end..]).into()
 }
 
-/// Replaces the beginnings and the ends of a secret. Servers truncate their messages, and logs are read only in part.
-fn mask_truncated<'a>(mut text: Cow<'a, str>, secret: &str) -> Cow<'a, str> {
+/// Where a text has a secret, its beginning or its end. Servers truncate their messages, and logs are read only in part.
+fn occurrences(text: &str, secret: &str) -> Vec<Range<usize>> {
     fn common_bytes(one: impl Iterator<Item = char>, other: impl Iterator<Item = char>) -> usize {
         let common = one.zip(other).take_while(|(one, other)| one == other);
         common.map(|(one, _)| one.len_utf8()).sum()
     }
+    let mut ranges = Vec::from_iter(
+        text.match_indices(secret)
+            .map(|(start, _)| start..start + secret.len()),
+    );
     // The path of a secret file shares its beginning with paths that messages must show.
     let is_file = || secret.starts_with('/') && Path::new(secret).exists();
     if secret.len() <= PART_BYTES_MIN || is_file() {
-        return text;
+        return ranges;
     }
-    // Each replacement shortens the text.
     let head = &secret[..secret.ceil_char_boundary(PART_BYTES_MIN)];
-    while let Some(start) = text.find(head) {
-        let end = start + common_bytes(text[start..].chars(), secret.chars());
-        text.to_mut().replace_range(start..end, MASK);
+    for (start, _) in text.match_indices(head) {
+        ranges.push(start..start + common_bytes(text[start..].chars(), secret.chars()));
     }
     let tail = &secret[secret.floor_char_boundary(secret.len() - PART_BYTES_MIN)..];
-    while let Some(end) = text.rfind(tail).map(|start| start + tail.len()) {
-        let start = end - common_bytes(text[..end].chars().rev(), secret.chars().rev());
-        text.to_mut().replace_range(start..end, MASK);
+    for end in text.rmatch_indices(tail).map(|(start, _)| start + tail.len()) {
+        ranges.push(end - common_bytes(text[..end].chars().rev(), secret.chars().rev())..end);
     }
-    text
+    ranges
 }
 
 #[cfg(test)]
@@ -108,6 +116,13 @@ mod tests {
         let (head, tail) = (&secret[..20], &secret[10..]);
         assert_eq!(redact(&format!("{tail} and {head}…")), "[secret] and [secret]…");
         assert_eq!(redact("0123456789 is too common"), "0123456789 is too common");
+    }
+
+    #[test]
+    fn secrets_that_begin_alike_are_masked_after_truncation() {
+        add("one.header.of.two.tokens.the-first-and-longer-payload");
+        add("one.header.of.two.tokens.second-payload");
+        assert_eq!(redact("bad one.header.of.two.tokens.second-p"), "bad [secret]");
     }
 
     #[test]
