@@ -106,9 +106,12 @@ impl Reads {
                 self.inotify.insert(created.map_err(failed)?)
             }
         };
-        let descriptor =
-            inotify::add_watch(inotify, root.join(path), WatchFlags::ACCESS | WatchFlags::MODIFY)
-                .map_err(failed)?;
+        let descriptor = inotify::add_watch(
+            inotify,
+            root.join(path),
+            WatchFlags::ACCESS | WatchFlags::MODIFY | WatchFlags::ATTRIB,
+        )
+        .map_err(failed)?;
         let earlier = self.watches.remove(&descriptor);
         let mut variants = earlier.map(|watch| watch.variants).unwrap_or_default();
         variants.insert(variant);
@@ -128,14 +131,13 @@ impl Reads {
         self.discard()
     }
 
-    /// The events since the last call, in order: the descriptor of a file, and whether it was read or else modified.
-    fn take_events(&self) -> Vec<(i32, bool)> {
+    /// The events since the last call, in order: each with the descriptor of its file.
+    fn take_events(&self) -> Vec<(i32, ReadFlags)> {
         let (mut buffer, mut all) = ([MaybeUninit::uninit(); 1024], Vec::new());
         if let Some(inotify) = &self.inotify {
             let mut events = inotify::Reader::new(inotify, &mut buffer);
             while let Ok(event) = events.next() {
-                let is_wanted = event.events().intersects(ReadFlags::ACCESS | ReadFlags::MODIFY);
-                all.extend(is_wanted.then(|| (event.wd(), event.events().contains(ReadFlags::ACCESS))));
+                all.push((event.wd(), event.events()));
             }
         }
         all
@@ -144,11 +146,19 @@ impl Reads {
     /// Records the reads since the last call as the node's.
     pub(super) fn update(&mut self) {
         let mut read = BTreeSet::new();
-        for (descriptor, is_read) in self.take_events() {
-            if is_read {
+        for (descriptor, event) in self.take_events() {
+            let Some(watch) = self.watches.get_mut(&descriptor) else {
+                continue;
+            };
+            if event.contains(ReadFlags::ACCESS) {
                 read.insert(descriptor);
-            } else if let Some(watch) = self.watches.get_mut(&descriptor) {
+            } else if event.contains(ReadFlags::MODIFY) {
                 watch.is_modified |= !read.contains(&descriptor);
+            } else if event.contains(ReadFlags::ATTRIB) {
+                // utimes(2) may have set the access time, which then proves nothing.
+                let was_changed = |file: &mut File| was_accessed(file).unwrap_or(true);
+                self.is_inconclusive |=
+                    watch.file.take_if(was_changed).is_some() && !read.contains(&descriptor);
             }
         }
         for (descriptor, watch) in &self.watches {
@@ -211,5 +221,29 @@ impl Reads {
             was_read: *was_read,
         };
         self.was_read.iter().map(file).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::*;
+
+    #[test]
+    fn setting_the_times_of_a_file_is_not_a_read() {
+        let (root, mut reads) = (tempfile::tempdir().unwrap(), Reads::default());
+        let path = root.path().join("lock");
+        std::fs::write(&path, "data").unwrap();
+        reads
+            .watch(root.path(), Path::new("lock"), "bit-flip", (false, None))
+            .unwrap();
+        let times = FileTimes::new()
+            .set_accessed(SystemTime::now())
+            .set_modified(SystemTime::now());
+        File::open(&path).unwrap().set_times(times).unwrap();
+        assert!(!reads.files()[0].was_read);
+        std::fs::read(&path).unwrap();
+        assert!(reads.files()[0].was_read);
     }
 }
