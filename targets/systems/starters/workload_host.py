@@ -284,6 +284,7 @@ class Model:
             "sequential": is_sequential,
             "partitioned": "partition" in defined,
             "runnable": {"generate", "Client"} <= defined,
+            "has_final": hasattr(self.workload, "final"),
             "stepwise_final": inspect.isgeneratorfunction(inspect.unwrap(getattr(self.workload, "final", list))),
         }
 

@@ -62,9 +62,8 @@ pub(crate) async fn run(
     limits: Limits,
 ) -> io::Result<(Vec<LastRead>, Vec<String>)> {
     let deadline = Instant::now() + limits.stall.max(limits.load);
-    let elements = clients
-        .first()
-        .and_then(|client| client.load.generator().large_read());
+    let load = clients.first().map(|client| Arc::clone(&client.load));
+    let elements = load.as_ref().and_then(|load| load.generator().large_read());
     let large = elements.map(|elements| Arc::new(LargeReads::new(elements, limits)));
     let keys = Arc::new(keys);
     let mut tasks = JoinSet::new();
@@ -117,6 +116,9 @@ pub(crate) async fn run(
             }
         };
         problems.push(format!("{} did not complete the final reads{cause}", nodes[node]));
+    }
+    if let Some(load) = load.filter(|_| problems.is_empty()) {
+        load.generator().finish();
     }
     Ok((reads, problems))
 }

@@ -39,7 +39,7 @@ pub(super) struct Generator {
     completed: HashMap<Thread, usize>,
     /// If final operations depend on results: each client's current one, or `None` once it has finished.
     current: HashMap<Thread, Option<Generated>>,
-    /// It is set until a client has finished such operations.
+    /// It is set until the final operations are complete.
     awaits_final: Option<&'static AtomicBool>,
 }
 
@@ -50,7 +50,11 @@ impl Generator {
         awaits_final: Option<&'static AtomicBool>,
     ) -> Self {
         if let (Ok(process), Some(awaits_final)) = (&process, awaits_final) {
-            awaits_final.store(process.description.stepwise_final, Ordering::Relaxed);
+            let description = &process.description;
+            awaits_final.store(
+                description.has_final || description.stepwise_final,
+                Ordering::Relaxed,
+            );
         }
         Self {
             process,
@@ -80,9 +84,7 @@ impl Generator {
             .ask::<Final>("final", &format!(",\"client\":{}{result}", thread.0))?
             .ops
             .pop();
-        if let (None, Some(awaits_final)) = (&next, self.awaits_final) {
-            awaits_final.store(false, Ordering::Relaxed);
-        }
+
         self.current.insert(thread, next.clone());
         next
     }
@@ -169,6 +171,12 @@ impl OpGenerator for Generator {
             .as_ref()?
             .get(*self.completed.entry(thread).or_default())?;
         self.op(generated.clone())
+    }
+
+    fn finish(&mut self) {
+        if let Some(awaits_final) = self.awaits_final {
+            awaits_final.store(false, Ordering::Relaxed);
+        }
     }
 
     /// A client that cannot perform one kind of operation would otherwise pass on the others.

@@ -40,7 +40,7 @@ pub(crate) struct Program {
     /// The names of the read-only operations.
     pub(crate) reads: BTreeSet<String>,
     is_sequential: bool,
-    /// Whether the run's final operations wait for something, and no client has finished them.
+    /// Whether the run has final operations that are not complete.
     awaits_final: AtomicBool,
     /// The running model, which keeps its transitions for later checks of the same run, or its first error.
     session: Mutex<Option<std::result::Result<Session, BadCall>>>,
@@ -190,7 +190,7 @@ impl Checker for Program {
         let is_premature = !self.is_sequential && self.awaits_final.load(Ordering::Relaxed);
         let verdict = verdict.map(|verdict| match verdict {
             Verdict::Invalid(found) if is_premature => Verdict::Unknown(format!(
-                "{}, but no client finished `final()`; if it only needs more time, lower --rate",
+                "{}, but `final()` did not finish at every node; if it only needs more time, lower --rate",
                 found.reason
             )),
             verdict => verdict,

@@ -51,6 +51,7 @@ pub(super) struct Description {
     pub(super) sequential: bool,
     pub(super) partitioned: bool,
     pub(super) runnable: bool,
+    pub(super) has_final: bool,
     pub(super) stepwise_final: bool,
 }
 

@@ -253,6 +253,12 @@ fn final_operations_receive_their_results() {
         workspace.write("jobs.py", &format!("LOSES = {loses}{DRAINED_QUEUE}"));
         workspace.expect("run system.toml --time-limit 4s --seed 1", code);
     }
+    let stalled = "def final(): return [('hang', None), ('take', None)]\n\
+        class Client(Client):\n    def invoke(self, op): return 1 / 0 if op.f == 'hang' else super().invoke(op)";
+    workspace.write("jobs.py", &format!("LOSES = False{DRAINED_QUEUE}{stalled}"));
+    workspace.expect("run system.toml --time-limit 2s --seed 1", 3);
+    let results = serde_json::to_string(&workspace.results()).unwrap();
+    assert!(results.contains("`final()` did not finish"), "{results}");
 }
 
 #[test]

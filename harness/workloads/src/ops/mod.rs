@@ -240,6 +240,9 @@ pub trait OpGenerator: Send {
     /// returns `None`. `before` is the result of the previous final operation.
     fn last(&mut self, thread: Thread, before: Option<&Value>) -> Option<Op>;
 
+    /// Records that the final operations have been completed at every node.
+    fn finish(&mut self) {}
+
     /// The number of elements that a read now returns, if there are so many that reads have become rare. The workload's
     /// [`last`](Self::last) operation must then be one such read.
     fn large_read(&self) -> Option<u64> {
