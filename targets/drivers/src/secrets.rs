@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
 /// What replaces a secret in a message.
-const MASK: &str = "[secret]";
+pub const MASK: &str = "[secret]";
 
 /// The secrets that this process has read, and their encodings, the longest first.
 static KNOWN: RwLock<Vec<String>> = RwLock::new(Vec::new());

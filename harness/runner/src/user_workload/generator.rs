@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
+use splitbrain_drivers::secrets::{MASK, known};
 
 use super::process::{Process, STEP_TIMEOUT};
 use crate::workload::ops::{Effect, Op};
@@ -13,6 +14,28 @@ use crate::workload::{OpGenerator, Thread};
 
 /// The limit on the number of operation names, each of which is kept until the process exits.
 const NAMES_MAX: usize = 1000;
+
+/// A shorter secret may equal a part of the data, and masking it could change the verdict.
+const SECRET_BYTES_MIN: usize = 16;
+
+/// A value as the history stores it. A result may quote a server's refusal, and that may quote a secret.
+fn masked(value: Value, secrets: &[String]) -> Value {
+    match value {
+        Value::String(text) => {
+            let long = secrets.iter().filter(|secret| secret.len() >= SECRET_BYTES_MIN);
+            long.fold(text, |text, secret| text.replace(secret, MASK)).into()
+        }
+        Value::Array(elements) => elements
+            .into_iter()
+            .map(|element| masked(element, secrets))
+            .collect(),
+        Value::Object(fields) => fields
+            .into_iter()
+            .map(|(name, value)| (name, masked(value, secrets)))
+            .collect(),
+        other => other,
+    }
+}
 
 #[derive(Clone, Deserialize)]
 struct Generated {
@@ -109,7 +132,7 @@ impl Generator {
         ];
         Some(Op {
             f,
-            value,
+            value: masked(value, &known()),
             request: Some(
                 request
                     .into_iter()
@@ -156,7 +179,7 @@ impl OpGenerator for Generator {
         self.names.insert(op.f, true);
         self.results.insert(thread, result.clone());
         self.completed.entry(thread).and_modify(|count| *count += 1);
-        Ok(result.clone())
+        Ok(masked(result.clone(), &known()))
     }
 
     fn last(&mut self, thread: Thread, _before: Option<&Value>) -> Option<Op> {
@@ -183,5 +206,22 @@ impl OpGenerator for Generator {
     fn unread(&self) -> Option<String> {
         let (name, _) = self.names.iter().find(|(_, has_succeeded)| !**has_succeeded)?;
         Some(format!("no `{name}` operation succeeded"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_long_secret_is_masked_in_a_result() {
+        let secrets = ["token-of-the-workload", "wk7"].map(str::to_owned);
+        let result = json!({"refused": ["token-of-the-workload is over its quota", "wk7"]});
+        assert_eq!(
+            masked(result, &secrets),
+            json!({"refused": ["[secret] is over its quota", "wk7"]})
+        );
     }
 }
