@@ -12,7 +12,7 @@ use std::io;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::Configured;
@@ -246,6 +246,9 @@ impl External {
             ));
         }
         has_exited?;
+        if self.pending().timed_out.contains(injection) {
+            return Err("`inject` timed out, and what it started may take effect later".to_owned());
+        }
         self.pending().remove(injection, &self.directory)
     }
 
@@ -337,7 +340,12 @@ impl FaultCommands for External {
             .add(injection.clone(), self.script(&tasks.heal), &self.directory)?;
         let mut command = tasks.inject.command();
         injecting::record(&mut command, &self.directory, &injection)?;
-        command::run(&tasks.inject, command, &self.spec.folder, &self.directory, &[0]).map(drop)
+        let began = Instant::now();
+        let result = command::run(&tasks.inject, command, &self.spec.folder, &self.directory, &[0]);
+        if result.is_err() && began.elapsed() >= command::TIMEOUT {
+            self.pending().timed_out.push(injection);
+        }
+        result.map(drop)
     }
 
     fn is_in_effect(&self, target: &Target) -> std::result::Result<bool, String> {

@@ -16,6 +16,9 @@ const FILE: &str = "pending-heals.json";
 pub(super) struct Pending {
     pub(super) placement: Placement,
     faults: Vec<Fault>,
+    /// The faults whose `inject` command this process has killed. It may still take effect on another host.
+    #[serde(skip)]
+    pub(super) timed_out: Vec<Injection>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -31,6 +34,7 @@ impl Pending {
         Self {
             placement,
             faults: Vec::new(),
+            timed_out: Vec::new(),
         }
     }
 
