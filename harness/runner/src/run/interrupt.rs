@@ -21,12 +21,16 @@ pub fn listen() -> io::Result<watch::Receiver<Option<Exit>>> {
     listen_in_run(false)
 }
 
-/// Like [`listen`]. If the end of the process `leaves_faults` in effect, SIGHUP counts as a first
-/// SIGTERM, unless it is ignored, as under nohup(1), and only SIGINT ends the process before it has healed.
+/// Like [`listen`]. If the end of the process `leaves_faults` in effect, SIGHUP and SIGQUIT count as a first
+/// SIGTERM, unless they are ignored, as under nohup(1), and only SIGINT ends the process before it has healed.
 pub(super) fn listen_in_run(leaves_faults: bool) -> io::Result<watch::Receiver<Option<Exit>>> {
     let status = || procfs::process::Process::myself()?.status();
-    let is_wanted = leaves_faults && status().is_ok_and(|status| status.sigign & 1 == 0);
-    let mut hangup = is_wanted.then(|| signal(SignalKind::hangup())).transpose()?;
+    let unless_ignored = |kind: SignalKind| {
+        let is_default = status().is_ok_and(|status| status.sigign & (1 << (kind.as_raw_value() - 1)) == 0);
+        (leaves_faults && is_default).then(|| signal(kind)).transpose()
+    };
+    let mut hangup = unless_ignored(SignalKind::hangup())?;
+    let mut quit = unless_ignored(SignalKind::quit())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let (first, listener) = watch::channel(None);
@@ -34,6 +38,7 @@ pub(super) fn listen_in_run(leaves_faults: bool) -> io::Result<watch::Receiver<O
         let exit = tokio::select! {
             exit = next(&mut interrupt, &mut terminate) => exit,
             Some(()) = async { hangup.as_mut()?.recv().await } => Exit::Terminated,
+            Some(()) = async { quit.as_mut()?.recv().await } => Exit::Terminated,
         };
         first.send_replace(Some(exit));
         let received = Instant::now();
