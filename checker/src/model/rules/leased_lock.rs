@@ -31,11 +31,12 @@ enum Op {
     Write(i64),
 }
 
-fn op(at: u32, call: &Call) -> Result<Option<Op>, BadCall> {
+/// `held` is the last token of the call's process, which a release without a token refers to.
+fn op(at: u32, call: &Call, held: Option<i64>) -> Result<Option<Op>, BadCall> {
     let op = match (&*call.f, answer(call)) {
         ("acquire", Some(token)) => int(call, token).map(|token| Some(Op::Acquire(token))),
         ("write", Some(_)) => int(call, &call.argument).map(|value| Some(Op::Write(value))),
-        ("release", _) if may_have_happened(call) => Ok(call.argument.as_int().map(Op::Release)),
+        ("release", _) if may_have_happened(call) => Ok(call.argument.as_int().or(held).map(Op::Release)),
         ("acquire" | "write" | "read" | "release", _) => Ok(None),
         _ => Err(no_such("leased-lock", call, "acquire, read, write and release")),
     };
@@ -50,14 +51,16 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     let (calls, mut locks, mut entries) = (whole.calls, Objects::<Lock>::default(), 0);
     calls.each(|at, call| {
         let floors = &mut locks.entry(&call.key).floors;
-        op(at, call)?.iter().for_each(|op| floors.note(op));
+        if let Some(op) = op(at, call, floors.tokens.get(&call.process).copied())? {
+            floors.note(&call.process, &op);
+        }
         Ok(whole.budget.spend(0)?)
     })?;
     locks.list.iter_mut().for_each(|(_, lock)| lock.floors.finish());
     calls.each(|at, call| {
         let lock = locks.entry(&call.key);
         entries -= lock.entries();
-        if let Some(op) = op(at, call)? {
+        if let Some(op) = op(at, call, lock.last.get(&call.process).map(|(_, token)| *token))? {
             lock.note(calls, (at, call), &op, &mut findings);
         }
         entries += lock.entries();
@@ -75,10 +78,15 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
 struct Floors {
     parts: Vec<(i64, i64)>,
     ops: usize,
+    /// The last token of each process.
+    tokens: FxHashMap<Process, i64>,
 }
 
 impl Floors {
-    fn note(&mut self, op: &Op) {
+    fn note(&mut self, process: &Process, op: &Op) {
+        if let Op::Acquire(token) = op {
+            self.tokens.insert(process.clone(), *token);
+        }
         let part = self.ops / PART_OPS;
         self.ops += 1;
         self.parts.resize(part + 1, (i64::MAX, i64::MAX));
@@ -90,6 +98,7 @@ impl Floors {
     }
 
     fn finish(&mut self) {
+        self.tokens = FxHashMap::default();
         let mut later = (i64::MAX, i64::MAX);
         for part in self.parts.iter_mut().rev() {
             later = (part.0.min(later.0), part.1.min(later.1));

@@ -412,6 +412,8 @@ fn a_lease_is_measured_only_with_timestamps() {
     let lock = |ops: &[&str]| verdict(BuiltIn::LeasedLock, ops);
     assert_eq!(lock(&[&first, &second]), "unknown");
     assert_eq!(lock(&[&first, &ok(0, "release", "1"), &second]), "valid");
+    assert_eq!(lock(&[&first, &ok(0, "release", "nil"), &second]), "valid");
+    assert_eq!(lock(&[&first, &ok(1, "release", "nil"), &second]), "unknown");
     assert_eq!(lock(&[&second, &first]), "token-went-back");
     let timed = |step_ms: u64| {
         let mut text = String::new();
