@@ -455,6 +455,9 @@ fn an_indeterminate_dequeue_accounts_for_one_element() {
     // An element may arrive after a dequeue has found the queue empty.
     let late = op(1, "dequeue", "nil", "ok", "1");
     assert_eq!(queue(&[&sent, &empty, &late, &timeout(3)]), "unknown");
+    assert_eq!(queue(&[&sent, &empty, &late]), "unknown");
+    assert_eq!(queue(&[&sent, &empty, &late, &empty]), "lost");
+    assert_eq!(queue(&[&sent, &late, &empty, &late]), "lost");
 }
 
 #[test]

@@ -53,8 +53,8 @@ struct Queue {
     unexplained: Vec<(u32, Datum)>,
     /// The end of the last insertion, or its start if it has none.
     last_insertion_ns: Option<u64>,
-    /// The last call that found it empty, and its start.
-    empty: Option<(u32, u64)>,
+    /// The last call that found it empty, with its start and its end, unless a new element appeared after it.
+    empty: Option<(u32, u64, u64)>,
     /// The indeterminate dequeues. Each may have removed one element.
     indeterminate: Vec<u32>,
     /// The number of acknowledged elements that were never dequeued.
@@ -106,9 +106,12 @@ impl Queue {
                     .max(call.end_ns().or(Some(call.invoked_ns)));
             }
             Op::Remove(name) => {
+                let is_new = self.elements.entry((), name).removed == 0;
+                self.empty
+                    .take_if(|(.., end_ns)| is_new && *end_ns < call.invoked_ns);
                 (self.open).push(Reverse((call.end_ns().unwrap_or(u64::MAX), at, (*name).clone())));
             }
-            Op::Empty => self.empty = Some((at, call.invoked_ns)),
+            Op::Empty => self.empty = Some((at, call.invoked_ns, call.end_ns().unwrap_or(u64::MAX))),
             Op::RemoveUnknown => self.indeterminate.push(at),
         }
     }
@@ -174,7 +177,7 @@ impl Queue {
                 name()
             )
         };
-        match (self.empty).filter(|(_, start_ns)| self.last_insertion_ns < Some(*start_ns)) {
+        match (self.empty).filter(|(_, start_ns, _)| self.last_insertion_ns < Some(*start_ns)) {
             None => findings.doubt(|| {
                 let fact = fact();
                 format!("{fact}; but no op found the queue empty after the last enqueue, so it may still be there")
@@ -183,7 +186,7 @@ impl Queue {
                 findings.doubt(|| format!("{}; but an indeterminate dequeue may have removed it", fact()));
             }
             Some(_) if self.reported <= hidden => self.excused.push(at),
-            Some((empty, _)) => findings.found("lost", || {
+            Some((empty, ..)) => findings.found("lost", || {
                 let who = calls.who(empty);
                 let reason = match hidden {
                     0 => format!("{}, though {who} found the queue empty at the end", fact()),
