@@ -210,6 +210,9 @@ fn a_final_watch_must_reach_the_last_acknowledged_change() {
     let read = op(0, "put", "[nil 1 7]", "ok", "[1 1 7]") + &op(1, "watch", "1", "ok", "[[1 1 7]]");
     let last = |changes| op(1, "watch", "1 :final? true", "ok", changes);
     assert_eq!(verdict(BuiltIn::Watch, &[&read, &last("[]")]), "unknown");
+    let later = op(0, "put", "[nil 1 8]", "ok", "[2 1 8]");
+    let warnings = |ops: &[&str]| report(BuiltIn::Watch, ops).warnings.len();
+    assert_eq!((warnings(&[&read]), warnings(&[&read, &later])), (0, 1));
     assert_eq!(
         verdict(BuiltIn::Watch, &[&read, &last("[]"), &last("[[1 1 7]]")]),
         "valid"

@@ -7,6 +7,8 @@ use super::timeline::Timeline;
 use crate::call::{Call, Process};
 use crate::model::rules::Findings;
 
+const NOT_DELIVERED: &str = "no watch returned the last acknowledged change; mark the last watches with `:final? true` to require that";
+
 #[derive(Default)]
 pub(super) struct Delivery {
     /// The greatest acknowledged revision, and the greatest that a final watch returned.
@@ -68,6 +70,9 @@ impl Delivery {
                     )
                 });
             }
+        }
+        if !has_finals && self.received.iter().map(|(_, last)| *last).max() < self.acknowledged {
+            findings.warn(NOT_DELIVERED);
         }
         self.received.sort_unstable();
         self.skipped.sort_unstable();
