@@ -157,11 +157,12 @@ def canonical(value: Any, order: Callable[[list[Any]], list[Any]] = list) -> Any
         return copy
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         fields = dataclasses.fields(value)
-        if all(field.repr and field.init for field in fields) and hasattr(type(value).__repr__, "__wrapped__"):
+        has_defaults = hasattr(type(value).__repr__, "__wrapped__") and type(value).__eq__ is not object.__eq__
+        if has_defaults and all(field.repr and field.init for field in fields):
             return type(value)(**{field.name: canonical(getattr(value, field.name), order) for field in fields})
     raise TypeError(
         f"a state contains a {type(value).__name__}; use numbers, strings, tuples, lists, sets, dictionaries, and "
-        "dataclasses with the default `repr`"
+        "dataclasses with the default `repr` and `eq`"
     )
 
 
