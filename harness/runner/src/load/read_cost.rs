@@ -193,7 +193,7 @@ fn reliable_bytes(bytes: f64, idle: f64, round_trips: Option<f64>) -> Option<u64
     match bytes < BYTES_MIN {
         true if round_trips == Some(0.0) => Some(0),
         true => None,
-        false => (idle <= (bytes / 4.0).max(2.0 * BYTES_MIN)).then(|| (bytes / 10.0).round() as u64 * 10),
+        false => (idle <= (bytes / 2.0).max(4.0 * BYTES_MIN)).then(|| (bytes / 10.0).round() as u64 * 10),
     }
 }
 
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn bytes_are_withheld_if_the_idle_traffic_could_distort_them() {
-        assert_eq!(reliable_bytes(954.0, 120.0, Some(1.0)), Some(950));
+        assert_eq!(reliable_bytes(954.0, 250.0, Some(1.0)), Some(950));
         assert_eq!(reliable_bytes(570.0, 500.0, Some(1.0)), None);
         assert_eq!(
             [0.0, 1.0].map(|trips| reliable_bytes(40.0, 500.0, Some(trips))),
