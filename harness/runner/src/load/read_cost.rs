@@ -133,7 +133,7 @@ impl Probe<'_> {
         let (counted, seconds) = (self.counted_since(before), start.elapsed().as_secs_f64());
         let [bytes, syncs] =
             [0, 1].map(|at| (counted[at] as f64 - self.idle[at] * seconds).max(0.0) / f64::from(READS));
-        let (plain, mut estimates) = (lower_quartile(times), Vec::new());
+        let mut estimates = Vec::new();
         for delay in DELAYS {
             self.set_latency(delay)?;
             let mut delayed = Vec::new();
@@ -147,7 +147,7 @@ impl Probe<'_> {
             let is_complete = delayed.len() == DELAYED_READS;
             estimates.push(
                 is_complete
-                    .then(|| round_trips(plain, lower_quartile(delayed), delay))
+                    .then(|| estimate(&mut times, &mut delayed, delay))
                     .flatten(),
             );
         }
@@ -197,10 +197,14 @@ fn reliable_bytes(bytes: f64, idle: f64, round_trips: Option<f64>) -> Option<u64
     }
 }
 
-/// The scheduler only ever adds to a latency.
-fn lower_quartile(mut samples: Vec<Duration>) -> Duration {
-    samples.sort_unstable();
-    samples[samples.len() / 4]
+/// The round trips that the fastest reads show, because the scheduler only ever adds to a latency. Its waits can also
+/// resemble a delay, so they must be short, and two reads must agree.
+fn estimate(plain: &mut [Duration], delayed: &mut [Duration], delay: Duration) -> Option<f64> {
+    plain.sort_unstable();
+    delayed.sort_unstable();
+    let (quartile, median) = (plain[plain.len() / 4], plain[plain.len() / 2]);
+    let [first, second] = [0, 1].map(|at| round_trips(quartile, delayed[at], delay));
+    first.filter(|_| first == second && median <= quartile + delay.mul_f64(HOPS_ERROR_MAX))
 }
 
 /// The round trips of a read with these latencies, unless something other than the delay has changed them too.
@@ -221,6 +225,20 @@ mod tests {
             [Some(0.0), Some(1.0), Some(1.5), Some(2.0)]
         );
         assert_eq!([10, 60].map(trips), [None, None]);
+    }
+
+    #[test]
+    fn waits_for_the_scheduler_are_not_counted_as_delays() {
+        let trips = |plain: [u64; 4], delayed: [u64; 3]| {
+            estimate(
+                &mut plain.map(Duration::from_millis),
+                &mut delayed.map(Duration::from_millis),
+                DELAYS[0],
+            )
+        };
+        assert_eq!(trips([1, 1, 2, 30], [101, 82, 81]), Some(2.0));
+        assert_eq!(trips([1, 1, 2, 30], [101, 102, 81]), None);
+        assert_eq!(trips([1, 1, 20, 30], [101, 102, 103]), None);
     }
 
     #[test]
