@@ -98,7 +98,7 @@ After the runs under the shared faults, short scenarios try to refute the next s
 are stored in the comparison's directory. The exit code is that of the worst run.";
 
 const HUNTING: &str = "\
-Executes short runs with many faults in parallel, and mutates the schedules that reach new coverage. The search stops at \
+Executes short runs with many faults in parallel, and injects them at events such as an election or a disk sync. The search stops at \
 the first violation and minimizes that run as `shrink` does.
 
 Exit codes: 0 nothing found, 1 violation or crash, 2 invalid input, 3 too little was tested, 4 runs cannot start on this machine, \
