@@ -86,7 +86,7 @@ class PartialOp(Op):
             raise UnavailableField(f"`op.{name}` is available only in {places}`check(history)`")
         return value
 
-    def _asdict(self) -> dict[str, Any]:  # type: ignore[misc]
+    def _asdict(self) -> dict[str, Any]:
         return {name: value for name, value in zip(Op._fields, self) if value is not UNAVAILABLE}
 
 
