@@ -142,11 +142,12 @@ pub(crate) fn group() -> Outcome {
     let mut node = NodeProcess::new(Node(1), command, logs, network.namespace(Node(1)))?;
 
     wait_until_written(node.start()?)?;
-    let states = node.pause()?;
-    ensure!(
-        states.threads >= 3 && states.stopped == states.threads,
-        "{states:?}"
-    );
+    let (mut states, began) = (node.pause()?, Instant::now());
+    // A process that waits for the disk is counted only once it has stopped.
+    while states.threads < 3 || states.stopped < states.threads {
+        ensure!(began.elapsed() < PATIENCE, "{states:?}");
+        states = node.thread_states()?;
+    }
     ensure!(is_quiet(), "a child goes on while the node is paused");
     node.resume()?;
     wait_until_written(node.pid()?)?;
