@@ -107,9 +107,7 @@ impl Server {
                 self.update(request)?;
                 response
             }
-            ("loses-data", _)
-                if !self.has_lost_data && self.first_update.is_some_and(|at| at.elapsed() >= LOAD) =>
-            {
+            ("loses-data", _) if self.is_loss_due(request) => {
                 (self.store, self.has_lost_data) = (Store::default(), true);
                 self.store.apply(request)
             }
@@ -125,6 +123,13 @@ impl Server {
         }
         thread::sleep(DELAY);
         Ok(Some(response).filter(|_| !self.requests.is_multiple_of(TIMEOUT_ONE_IN)))
+    }
+
+    fn is_loss_due(&self, request: &Value) -> bool {
+        // A consumer cannot distinguish a loss from a delay until a later update reuses a position.
+        let is_stream = matches!(request["type"].as_str(), Some("put" | "send"));
+        let delay = if is_stream { LOAD / 2 } else { LOAD };
+        !self.has_lost_data && self.first_update.is_some_and(|at| at.elapsed() >= delay)
     }
 
     fn update(&mut self, request: &Value) -> io::Result<Value> {
