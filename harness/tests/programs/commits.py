@@ -4,10 +4,12 @@ usage: commits.py ADDRESS COMMIT_FILE
 """
 
 import json
+import math
 import signal
 import socketserver
 import sys
 import threading
+import time
 from pathlib import Path
 from typing import Any
 
@@ -15,18 +17,30 @@ BUGS = Path(sys.argv[2]).read_text().split()
 LOCK = threading.Lock()
 values: dict[str, int] = {}
 writes = 0
+# The first request that follows the first write by this long raises `late-alarm`.
+LATE_SECONDS = 3.5
+alarm_time = math.inf
+
+
+def alarm() -> None:
+    print("ERROR index out of step", file=sys.stderr, flush=True)
 
 
 def respond(request: dict[str, Any]) -> dict[str, Any]:
-    global writes
+    global writes, alarm_time
     key = str(request.get("key"))
     if request["type"] == "status":
         return {"role": "leader", "term": 1, "committed": 0, "applied": 0, "last": 0}
+    if time.monotonic() >= alarm_time:
+        alarm_time = math.inf
+        alarm()
     if request["type"] == "read":
         return {"value": values.get(key)}
     writes += 1
-    if ("alarm" in BUGS and writes == 10) or ("late-alarm" in BUGS and writes == 250):
-        print("ERROR index out of step", file=sys.stderr, flush=True)
+    if "alarm" in BUGS and writes == 10:
+        alarm()
+    if "late-alarm" in BUGS and writes == 1:
+        alarm_time = time.monotonic() + LATE_SECONDS
     if "loss" not in BUGS or writes % 2 == 1:
         values[key] = request["value"]
     return {}

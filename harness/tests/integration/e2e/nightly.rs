@@ -158,7 +158,7 @@ fn a_bug_that_needs_no_fault_is_not_blamed_on_the_faults_of_its_test() {
     let workspace = store();
     let campaign = workspace
         .read("campaign.toml")
-        .replace("repeats", "nemeses = [['pause:all']]\nrepeats");
+        .replace("repeats = 1", "nemeses = [['pause:all']]\nseeds = [1]");
     workspace.write(
         "campaign.toml",
         &campaign.replace("'2s'", "'5s'").replace(
