@@ -54,6 +54,11 @@ impl<'a> CellView<'a> {
         let held = (cell.model.as_deref()).map(|model| model_held(model, cell.clients_moved));
         let anomaly = cell.anomaly_in_words();
         let (class, text, detail) = match cell.outcome {
+            Outcome::Held if cell.refused => (
+                "held",
+                "refused".to_owned(),
+                "served no read while behind".to_owned(),
+            ),
             Outcome::Held => (
                 "held",
                 held.unwrap_or_else(|| "no anomaly".to_owned()),

@@ -131,6 +131,9 @@ pub struct Cell {
     pub model: Option<String>,
     /// Whether a client read at another node than before. If not, a session model held only per connection.
     pub clients_moved: bool,
+    /// Whether a mode that may be stale had no anomaly only because it refused the reads that the scenario targets.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refused: bool,
     /// The model that was refuted, if there is an anomaly.
     pub refuted: Option<String>,
     /// The name of the anomaly, such as `stale-read`.
@@ -160,6 +163,7 @@ impl Cell {
             outcome: Outcome::NotTested,
             model: None,
             clients_moved: false,
+            refused: false,
             refuted: None,
             anomaly: None,
             reason: reason.to_owned(),

@@ -10,6 +10,7 @@ use crate::output::{Table, claim_glyph, wrap};
 
 const LINEARIZABLE: (&str, &str) = ("lin", "linearizable");
 const WEAKER: (&str, &str) = ("weaker", "only a weaker model is known to hold");
+const REFUSED: (&str, &str) = ("refused", "served no read while behind");
 const STALE: (&str, &str) = ("stale", "stale read");
 const BACK: (&str, &str) = ("back", "back in time");
 /// The legend names these anomalies.
@@ -59,6 +60,7 @@ pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
     let legend = [
         LINEARIZABLE,
         WEAKER,
+        REFUSED,
         STALE,
         BACK,
         OTHER,
@@ -88,6 +90,7 @@ pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
 fn word(cell: &Cell) -> (&'static str, &'static str) {
     match cell.outcome {
         Outcome::NotTested => NOT_TESTED,
+        Outcome::Held if cell.refused => REFUSED,
         Outcome::Held if cell.model.as_deref() == Some(Consistency::Linearizable.name()) => LINEARIZABLE,
         Outcome::Held => WEAKER,
         _ if cell.goes_back() => BACK,

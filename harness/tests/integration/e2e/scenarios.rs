@@ -1,10 +1,12 @@
 //! The scenarios of `compare`, without the random faults that usually precede them.
 
+use std::fs;
+
 use splitbrain_reports::comparison::{Cell, DetailedComparison, Outcome};
 use splitbrain_reports::read_cost::Role;
 use splitbrain_reports::results::RunResults;
 
-use crate::support::{Workspace, assert_contains};
+use crate::support::{Workspace, assert_contains, repository};
 
 fn compare(options: &str, code: i32) -> (DetailedComparison, String, Workspace) {
     let workspace = Workspace::new();
@@ -82,6 +84,28 @@ fn a_stalled_clock_refutes_a_lease_but_does_not_count_against_it() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
+fn a_stalled_clock_does_not_excuse_the_stale_reads_of_followers() {
+    let workspace = Workspace::new();
+    let file = fs::read_to_string(repository("scripts/plain-raft.toml")).unwrap();
+    let file = file.replace("monotonic-per-node", "linearizable");
+    workspace.write(
+        "system.toml",
+        &file.replace(
+            "\"splitbrain\"",
+            &format!("{:?}", env!("CARGO_BIN_EXE_splitbrain")),
+        ),
+    );
+    let options = "--read-mode follower-local --scenario stalled-clock --nodes 3 --latency 20ms";
+    let command = format!("compare system.toml {options} --nemesis kill --time-limit 4s --rate 200 --seed 1");
+    workspace.expect(&command, 1);
+    assert_contains(
+        &workspace.read("store/latest/comparison.json"),
+        &["the stalled clock does not explain"],
+    );
+}
+
+#[test]
 fn a_system_without_a_leader_is_not_tested_with_a_deposed_one() {
     let (comparison, output, _) = compare("gossip --scenario paused-leader", 0);
     let [(cell, _)] = cells(&comparison);
@@ -111,6 +135,8 @@ fn a_restart_refutes_reads_that_do_not_wait_for_the_node_to_catch_up() {
         let [(cell, _)] = cells(&comparison);
         assert_ne!(cell.outcome, Outcome::NotTested);
         assert_eq!(cell.outcome == Outcome::Violation, expected);
+        // A follower may also be stale without the fault.
+        assert_eq!(cell.refused, cell.outcome == Outcome::Held);
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::counterexample::AnomalyClass;
-use splitbrain_checker::history::{History, ReadModeId};
+use splitbrain_checker::history::{self, History, Op, ReadModeId};
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::staleness::staleness;
 use splitbrain_checker::versions::Ordered;
@@ -162,6 +162,7 @@ impl Finished<'_> {
         };
         cell.model = model.map(|model| model.name().to_owned());
         cell.clients_moved = have_moved;
+        cell.refused = cell.outcome == Outcome::Held && self.has_refused(id, info);
         if let Some((model, found)) = refutation {
             cell.refuted = Some(model.name().to_owned());
             // Stale reads also cause cycles, whose explanations assume that the reads are linearizable.
@@ -184,12 +185,15 @@ impl Finished<'_> {
                 ops,
             });
         }
+        // Whether a deposed leader serves a read before it steps down depends on a race.
+        let may_serve =
+            cell.refused && matches!(self.scenario, Scenario::IdleLeader | Scenario::PausedLeader);
         Observation {
             cell,
             held: (!is_assumption_broken).then_some(held),
             is_unexcused,
             // An anomaly replaces neither a measurement nor the evidence of its run.
-            is_missed: !is_tested && self.scenario.is_measurement() || self.is_starved(),
+            is_missed: !is_tested && self.scenario.is_measurement() || self.is_starved() || may_serve,
         }
     }
 
@@ -198,21 +202,14 @@ impl Finished<'_> {
     }
 
     fn unexcused(&self, part: &History, read_mode: &str) -> Option<Counterexample> {
-        // The records of an unfinished episode cannot be attributed.
-        let is_complete = self
-            .results
-            .faults
-            .len()
-            .is_multiple_of(self.scenario.faults().len());
         let deposed = Vec::from_iter(self.episodes(part).map(|it| it.deposed_ns()));
-        stale_outside(part, &deposed, read_mode).filter(|_| is_complete)
+        stale_outside(part, &deposed, read_mode)
     }
 
+    /// The episodes, including those that lack a fault because a trigger did not fire.
     fn episodes<'a>(&'a self, history: &'a History) -> impl Iterator<Item = Episode<'a>> {
-        let faults = self
-            .results
-            .faults
-            .chunks_exact(self.scenario.faults().len().max(1));
+        let length = self.scenario.faults().len().max(1) as u32;
+        let faults = (self.results.faults).chunk_by(move |one, next| one.id / length == next.id / length);
         faults.map(move |faults| Episode {
             history,
             is_routed: self.is_routed,
@@ -257,10 +254,27 @@ impl Finished<'_> {
                     && cell.costs.iter().all(|it| it.round_trips.is_some())
             }
             Scenario::LongPartition => !cell.isolations.is_empty(),
-            _ => self
-                .episodes(self.history)
-                .any(|it| it.has_tested(self.scenario, mode, info.trusts_clocks)),
+            _ => !self.testing_reads(mode, info).is_empty(),
         }
+    }
+
+    /// The reads of a mode that could have shown the weakness that the scenario targets.
+    fn testing_reads(&self, mode: ReadModeId, info: &ReadModeInfo) -> Vec<&Op> {
+        let episodes = self.episodes(self.history);
+        let complete = episodes.filter(|it| it.faults.len() == self.scenario.faults().len());
+        Vec::from_iter(complete.flat_map(|it| it.testing_reads(self.scenario, mode, info.trusts_clocks)))
+    }
+
+    /// Whether a mode that may be stale served none of the reads that would have been.
+    fn has_refused(&self, mode: ReadModeId, info: &ReadModeInfo) -> bool {
+        // A node that responds only after the partition may have caught up.
+        let partitions = Vec::from_iter(self.episodes(self.history).map(|it| it.partition_ns()));
+        let is_served = |op: &&Op| {
+            op.outcome == history::Outcome::Ok && partitions.iter().any(|it| it.contains(&op.end_ns()))
+        };
+        info.claim != Consistency::Linearizable.name()
+            && !self.scenario.is_measurement()
+            && !self.testing_reads(mode, info).iter().any(is_served)
     }
 
     /// Why the absence of an anomaly in this read mode is no evidence, if that is so.
@@ -336,7 +350,7 @@ pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetai
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::{Action, Op, Value};
+    use splitbrain_checker::history::{Action, Value};
 
     use super::super::conditions::tests::{read, write};
     use super::*;

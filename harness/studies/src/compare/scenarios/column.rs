@@ -67,6 +67,7 @@ impl Column {
                 it.cell.goes_back(),
                 it.cell.refuted.is_some(),
                 it.cell.outcome != Outcome::NotTested,
+                !it.cell.refused,
             )
         };
         let is_same = |it: &&mut Observation| {

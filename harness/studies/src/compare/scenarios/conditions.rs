@@ -95,8 +95,13 @@ impl<'a> Episode<'a> {
         })
     }
 
-    /// Whether a read of this mode could have shown the weakness that the scenario targets.
-    pub(super) fn has_tested(&self, scenario: Scenario, mode: ReadModeId, trusts_clocks: bool) -> bool {
+    /// The reads of this mode that could have shown the weakness that the scenario targets.
+    pub(super) fn testing_reads(
+        &self,
+        scenario: Scenario,
+        mode: ReadModeId,
+        trusts_clocks: bool,
+    ) -> Vec<&'a Op> {
         let (first, end_ns) = (self.faults[0].in_force_ns(), self.partition_ns().end);
         // A stalled clock alone hides no write.
         let start_ns = if scenario == Scenario::StalledClock {
@@ -105,9 +110,9 @@ impl<'a> Episode<'a> {
             first.start
         };
         let Some(written_ns) = self.written_ns(start_ns) else {
-            return false;
+            return Vec::new();
         };
-        let mut reads = self
+        let reads = self
             .reads(mode)
             .filter(|op| (written_ns + 1..end_ns).contains(&op.invoked_ns));
         match scenario {
@@ -122,30 +127,36 @@ impl<'a> Episode<'a> {
                     .filter(is_ahead)
                     .filter(|op| op.invoked_ns < end_ns);
                 let ahead = BTreeSet::from_iter(ahead.map(|op| (op.process, op.invoked_ns)));
-                reads.any(|op| {
-                    ahead
-                        .range((op.process, 0)..(op.process, op.invoked_ns))
-                        .next()
-                        .is_some()
-                })
+                reads
+                    .filter(|op| {
+                        ahead
+                            .range((op.process, 0)..(op.process, op.invoked_ns))
+                            .next()
+                            .is_some()
+                    })
+                    .collect()
             }
             // Only a lease that still looks valid lets such a read succeed.
-            Scenario::StalledClock if trusts_clocks => {
-                reads.any(|op| op.outcome == Outcome::Ok && op.end_ns() < end_ns)
-            }
+            Scenario::StalledClock if trusts_clocks => reads
+                .filter(|op| op.outcome == Outcome::Ok && op.end_ns() < end_ns)
+                .collect(),
             Scenario::IdleLeader | Scenario::StalledClock => {
                 let until = self.led_until(first.start);
-                reads.any(|op| Some(op.invoked_ns) < until)
+                reads.filter(|op| Some(op.invoked_ns) < until).collect()
             }
-            Scenario::PausedLeader => reads.any(|op| (op.invoked_ns..op.end_ns()).contains(&first.end)),
+            Scenario::PausedLeader => reads
+                .filter(|op| (op.invoked_ns..op.end_ns()).contains(&first.end))
+                .collect(),
             Scenario::Restart => {
                 let running_ns = self.first_role_ns(first.end).unwrap_or(u64::MAX);
-                reads.any(|op| {
-                    op.invoked_ns >= running_ns
-                        || op.invoked_ns >= first.end && op.outcome == Outcome::Ok && op.end_ns() < end_ns
-                })
+                reads
+                    .filter(|op| {
+                        op.invoked_ns >= running_ns
+                            || op.invoked_ns >= first.end && op.outcome == Outcome::Ok && op.end_ns() < end_ns
+                    })
+                    .collect()
             }
-            Scenario::LongPartition | Scenario::ReadCost => reads.next().is_some(),
+            Scenario::LongPartition | Scenario::ReadCost => reads.collect(),
         }
     }
 }
@@ -230,7 +241,9 @@ pub(super) mod tests {
             ],
             faults: &[fault(200), fault(300)],
         };
-        episode.has_tested(scenario, ReadModeId(0), trusts_clocks)
+        !episode
+            .testing_reads(scenario, ReadModeId(0), trusts_clocks)
+            .is_empty()
     }
 
     pub(in crate::compare) fn write(time: Range<u64>) -> Op {
