@@ -30,6 +30,7 @@ const STAGGER: Duration = Duration::from_millis(7);
 const WARM_UP_READS: usize = 3;
 /// How long the nodes get to finish the work of a read after its response.
 const TAIL: Duration = Duration::from_millis(4);
+const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 /// How long the idle cluster is observed, after half as long for the remaining work of the load.
 const IDLE: Duration = Duration::from_secs(1);
 /// Less than one message and its acknowledgement per read is the noise of the heartbeats.
@@ -133,6 +134,9 @@ impl Probe<'_> {
         let (counted, seconds) = (self.counted_since(before), start.elapsed().as_secs_f64());
         let [bytes, syncs] =
             [0, 1].map(|at| (counted[at] as f64 - self.idle[at] * seconds).max(0.0) / f64::from(READS));
+        times.sort_unstable();
+        let waiting =
+            seconds / f64::from(READS) - (times[times.len() / 4] + TAIL + TIMER_RESOLUTION).as_secs_f64();
         let mut estimates = Vec::new();
         for delay in DELAYS {
             self.set_latency(delay)?;
@@ -155,7 +159,8 @@ impl Probe<'_> {
             return Ok(Some(cost));
         }
         cost.round_trips = estimates[0].filter(|_| estimates[0] == estimates[1]);
-        cost.bytes = reliable_bytes(bytes, self.idle[0] * seconds / f64::from(READS), cost.round_trips);
+        let idle = self.idle[0] * seconds / f64::from(READS);
+        cost.bytes = reliable_bytes(bytes, (idle, self.idle[0] * waiting), cost.round_trips);
         // If not even the writes were synced, the data may be on a disk that is not observed.
         let nodes = self.cluster.network().nodes().len();
         cost.syncs = (self.cluster.syncs() > 0).then(|| (10.0 * syncs / nodes as f64).round() / 10.0);
@@ -188,12 +193,14 @@ impl Probe<'_> {
 }
 
 /// The bytes of a read, from which `idle` bytes have been subtracted. The messages of a read can replace heartbeats, so
-/// that subtraction may be wrong, and it grows as a busy host slows the reads.
-fn reliable_bytes(bytes: f64, idle: f64, round_trips: Option<f64>) -> Option<u64> {
+/// that subtraction may be wrong. A busy host slows the reads, which adds the bytes of `waiting` to it.
+fn reliable_bytes(bytes: f64, (idle, waiting): (f64, f64), round_trips: Option<f64>) -> Option<u64> {
+    let is_reliable =
+        idle <= (bytes / 2.0).max(4.0 * BYTES_MIN) && waiting <= (bytes / 10.0).max(BYTES_MIN / 2.0);
     match bytes < BYTES_MIN {
         true if round_trips == Some(0.0) => Some(0),
         true => None,
-        false => (idle <= (bytes / 2.0).max(4.0 * BYTES_MIN)).then(|| (bytes / 10.0).round() as u64 * 10),
+        false => is_reliable.then(|| (bytes / 10.0).round() as u64 * 10),
     }
 }
 
@@ -243,10 +250,11 @@ mod tests {
 
     #[test]
     fn bytes_are_withheld_if_the_idle_traffic_could_distort_them() {
-        assert_eq!(reliable_bytes(954.0, 250.0, Some(1.0)), Some(950));
-        assert_eq!(reliable_bytes(570.0, 500.0, Some(1.0)), None);
+        assert_eq!(reliable_bytes(954.0, (250.0, 20.0), Some(1.0)), Some(950));
+        assert_eq!(reliable_bytes(790.0, (360.0, 160.0), Some(1.0)), None);
+        assert_eq!(reliable_bytes(570.0, (500.0, 0.0), Some(1.0)), None);
         assert_eq!(
-            [0.0, 1.0].map(|trips| reliable_bytes(40.0, 500.0, Some(trips))),
+            [0.0, 1.0].map(|trips| reliable_bytes(40.0, (500.0, 0.0), Some(trips))),
             [Some(0), None]
         );
     }
