@@ -20,18 +20,19 @@ const SECRET_BYTES_MIN: usize = 16;
 
 /// A value as the history stores it. A result may quote a server's refusal, and that may quote a secret.
 fn masked(value: Value, secrets: &[String]) -> Value {
+    let mask = |text: String| {
+        let long = secrets.iter().filter(|secret| secret.len() >= SECRET_BYTES_MIN);
+        long.fold(text, |text, secret| text.replace(secret, MASK))
+    };
     match value {
-        Value::String(text) => {
-            let long = secrets.iter().filter(|secret| secret.len() >= SECRET_BYTES_MIN);
-            long.fold(text, |text, secret| text.replace(secret, MASK)).into()
-        }
+        Value::String(text) => mask(text).into(),
         Value::Array(elements) => elements
             .into_iter()
             .map(|element| masked(element, secrets))
             .collect(),
         Value::Object(fields) => fields
             .into_iter()
-            .map(|(name, value)| (name, masked(value, secrets)))
+            .map(|(name, value)| (mask(name), masked(value, secrets)))
             .collect(),
         other => other,
     }
@@ -218,10 +219,10 @@ mod tests {
     #[test]
     fn only_a_long_secret_is_masked_in_a_result() {
         let secrets = ["token-of-the-workload", "wk7"].map(str::to_owned);
-        let result = json!({"refused": ["token-of-the-workload is over its quota", "wk7"]});
+        let result = json!({"token-of-the-workload": ["token-of-the-workload is over its quota", "wk7"]});
         assert_eq!(
             masked(result, &secrets),
-            json!({"refused": ["[secret] is over its quota", "wk7"]})
+            json!({"[secret]": ["[secret] is over its quota", "wk7"]})
         );
     }
 }
