@@ -1,7 +1,7 @@
 //! The search for a linearization under a program's sequential model. The program is asked once for each transition.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,6 +20,9 @@ use crate::workload::checker::Verdict;
 const ENTRY_BYTES: usize = 200;
 /// How many copies of a state's text, or of its size in objects, the two processes hold.
 const STATE_COPIES: usize = 8;
+
+/// How many steps of omitted reads are checked before a violation is reported.
+const OMITTED_STEPS_MAX: usize = 1_000;
 
 /// The explanation of a violation may take this long after the time limit.
 const EXPLANATION_TIME: Duration = Duration::from_secs(2);
@@ -166,6 +169,9 @@ impl<'a> Search<'a> {
                     stuck.dead.clear();
                     found = self.explain(&stuck);
                 }
+                if self.stop.get_mut().is_none() {
+                    *self.stop.get_mut() = self.check_omitted_reads().err();
+                }
                 Ok(Verdict::Invalid(found))
             }
         };
@@ -174,6 +180,51 @@ impl<'a> Search<'a> {
             None | Some(Stop::Limit) => (result, false),
             Some(stop) => (Err(stop), false),
         }
+    }
+
+    /// The search omits the reads of unknown outcome. If one of them is really an update, a violation may be false.
+    fn check_omitted_reads(&self) -> Result<(), Stop> {
+        let omitted = self
+            .ops
+            .iter()
+            .filter(|it| it.end_ns.is_none() && self.is_pure(&it.op));
+        let omitted = BTreeSet::from_iter(omitted.map(|it| it.op));
+        let mut states = BTreeSet::from([self.initial]);
+        let is_own = |(state, op): &(u32, u32)| self.about.contains_key(op).then_some(*state);
+        states.extend(self.program.borrow().1.successors.keys().filter_map(is_own));
+        let steps = states
+            .iter()
+            .flat_map(|state| omitted.iter().map(move |op| (*state, *op)));
+        for (state, op) in steps.take(OMITTED_STEPS_MAX) {
+            match self.request_step(state, op) {
+                Ok(successors) => self.check_read(state, op, &successors)?,
+                // A model need not handle a read without a result.
+                Err(Stop::Error(_)) => {}
+                Err(stop) => return Err(stop),
+            }
+        }
+        Ok(())
+    }
+
+    fn check_read(&self, state: u32, op: u32, successors: &[Successor]) -> Result<(), Stop> {
+        let (position, is_read) = self.about[&op];
+        if !is_read || successors.iter().all(|(next, ..)| *next == state) {
+            return Ok(());
+        }
+        let problem = format!(
+            "`{}` changed the state; remove it from the reads",
+            self.calls[position].1.f
+        );
+        Err(self.error(position, self.program.borrow().0.error(&problem)))
+    }
+
+    fn error(&self, position: usize, why: String) -> Stop {
+        let (index, call) = self.calls[position];
+        Stop::Error(BadCall {
+            call: index,
+            event: call.events.0,
+            why,
+        })
     }
 
     /// A state as the model displays it.
@@ -188,12 +239,13 @@ impl<'a> Search<'a> {
         if stop.is_some() {
             return Vec::new();
         }
-        self.ask_step(state, op)
+        self.request_step(state, op)
+            .and_then(|successors| self.check_read(state, op, &successors).map(|()| successors))
             .map_err(|why| *stop = Some(why))
             .unwrap_or_default()
     }
 
-    fn ask_step(&self, state: u32, number: u32) -> Result<Vec<Successor>, Stop> {
+    fn request_step(&self, state: u32, number: u32) -> Result<Vec<Successor>, Stop> {
         #[derive(Deserialize)]
         struct Stepped {
             outcomes: Option<Vec<(Value, Value)>>,
@@ -205,15 +257,8 @@ impl<'a> Search<'a> {
         if known.bytes > self.bytes_max || self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
             return Err(Stop::Limit);
         }
-        let (position, is_read) = self.about[&number];
-        let (index, call) = self.calls[position];
-        let error = |why| {
-            Stop::Error(BadCall {
-                call: index,
-                event: call.events.0,
-                why,
-            })
-        };
+        let position = self.about[&number].0;
+        let (call, error) = (self.calls[position].1, |why| self.error(position, why));
         let fields = format!(
             ",\"state\":{},\"op\":{}",
             known.states.texts[state as usize], known.ops.texts[number as usize]
@@ -236,10 +281,6 @@ impl<'a> Search<'a> {
             let (text, count) = (next.to_string(), known.states.texts.len());
             let next = known.states.number(&text);
             known.bytes += ENTRY_BYTES + (known.states.texts.len() - count) * STATE_COPIES * text.len();
-            if is_read && next != state {
-                let problem = format!("`{}` changed the state; remove it from the reads", call.f);
-                return Err(error(process.error(&problem)));
-            }
             let is_observed = matches.next().unwrap_or_else(|| {
                 (op(call, false).get("result")).is_none_or(|observed| is_same(&result, observed))
             });

@@ -106,6 +106,27 @@ fn an_error_of_the_model_has_a_traceback_and_no_verdict() {
     });
 }
 
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn a_model_that_would_give_a_wrong_verdict_is_rejected() {
+    let workspace = Workspace::new();
+    let history = counter_history(3).replace("1 :type :invoke :f :add", "1 :type :invoke :f :bump");
+    workspace.write("history.edn", &history.replace(":info :f :add", ":info :f :bump"));
+    let unequal = "import dataclasses\n@dataclasses.dataclass(eq=False)\nclass State: sum: int\n\
+        def initial(): return State(0)\ndef step(state, op): return state, None";
+    for (model, expected) in [
+        (
+            COUNTER.replace("\"get\"}", "\"get\", \"bump\"}").as_str(),
+            "`bump` changed the state",
+        ),
+        (unequal, "the default `repr` and `eq`"),
+    ] {
+        workspace.write("model.py", model);
+        let output = workspace.expect("check --model model.py history.edn", 2);
+        assert_contains(&Vec::from_iter(output.split_whitespace()).join(" "), &[expected]);
+    }
+}
+
 /// Successful operations in sequence, each as `process f key argument result`.
 fn sequence(ops: &[(u8, &str, u8, &str, &str)]) -> String {
     let op = |(process, f, key, argument, result): &(u8, &str, u8, &str, &str)| {
