@@ -5,6 +5,7 @@
 
 mod explanation;
 mod generator;
+mod json;
 mod model;
 mod process;
 mod search;

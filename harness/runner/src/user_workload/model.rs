@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use serde::Deserialize;
-use serde_json::{Value, json};
-use splitbrain_checker::call::{Call, Datum};
+
+use splitbrain_checker::call::Call;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::BadCall;
 
+use super::json::{Event, Op, text};
 use super::process::{Launch, NoResponse, Process};
 use super::search::{Restart, Search, Transitions};
 use crate::workload::checker::{Verdict, Violation};
@@ -149,7 +150,7 @@ impl Session {
         let possible = || (0..).zip(calls).filter(|(_, call)| call.outcome != Outcome::Fail);
         let mut keys = vec![String::new(); possible().count()];
         if self.process.description.partitioned {
-            let ops: Value = possible().map(|(_, call)| op(call, true)).collect();
+            let ops = text(&Vec::from_iter(possible().map(|(_, call)| Op::new(call, true))));
             let response: Keys = self
                 .process
                 .ask_until("partition", &format!(",\"ops\":{ops}"), deadline)?;
@@ -177,19 +178,7 @@ impl Session {
             reason: String,
             ops: Vec<u32>,
         }
-        let event = |call: &Call| {
-            let mut event = op(call, true);
-            event["start_ns"] = call.invoked_ns.into();
-            event["end_ns"] = call.end_ns().into();
-            event["outcome"] = match call.outcome {
-                Outcome::Ok => "ok",
-                Outcome::Fail => "fail",
-                Outcome::Info => "info",
-            }
-            .into();
-            event
-        };
-        let history: Value = calls.iter().map(event).collect();
+        let history = text(&Vec::from_iter(calls.iter().map(Event::new)));
         let checked: Checked =
             self.process
                 .ask_until("check", &format!(",\"history\":{history}"), deadline)?;
@@ -211,47 +200,5 @@ impl Session {
                     .error("a violation must list operations of the history"),
             ))),
         }
-    }
-}
-
-/// A call as the program receives it. Only one that succeeded has a result.
-pub(super) fn op(call: &Call, with_process: bool) -> Value {
-    let mut op = json!({"f": &*call.f, "value": to_json(&call.argument)});
-    if with_process {
-        op["process"] = to_json(&call.process);
-    }
-    if let Some(key) = &call.key {
-        op["key"] = to_json(key);
-    }
-    if call.outcome == Outcome::Ok {
-        op["result"] = call.answer.as_ref().map_or(Value::Null, to_json);
-    }
-    op
-}
-
-/// Keywords, symbols and integers beyond 64 bits become strings, sets become lists, and the keys of maps become their text.
-fn to_json(datum: &Datum) -> Value {
-    match datum {
-        Datum::Nil => Value::Null,
-        Datum::Bool(flag) => (*flag).into(),
-        Datum::Int(integer) => (*integer).into(),
-        Datum::Number(text) => {
-            let is_exact = |number: &Value| !number.is_f64() || text.contains(['.', 'e', 'E']);
-            text.parse()
-                .ok()
-                .filter(is_exact)
-                .unwrap_or_else(|| (**text).into())
-        }
-        Datum::Str(text) | Datum::Keyword(text) | Datum::Symbol(text) | Datum::Char(text) => (**text).into(),
-        Datum::Vector(items) | Datum::List(items) => items.iter().map(to_json).collect(),
-        Datum::Set(items) => items.iter().map(to_json).collect(),
-        Datum::Map(entries) => {
-            let name = |key: &Datum| key.as_name().map_or_else(|| key.to_string(), str::to_owned);
-            entries
-                .iter()
-                .map(|(key, value)| (name(key), to_json(value)))
-                .collect()
-        }
-        Datum::Tagged(_, value) => to_json(value),
     }
 }

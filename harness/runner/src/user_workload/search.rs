@@ -12,7 +12,8 @@ use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{BadCall, Model, ModelVerdict, TimedOp, check_model};
 use splitbrain_clock::real;
 
-use super::model::{Stop, op};
+use super::json::{self, Op};
+use super::model::Stop;
 use super::process::{NoResponse, Process};
 use crate::workload::checker::Verdict;
 
@@ -119,7 +120,7 @@ impl<'a> Search<'a> {
         for (position, (_, call)) in calls.iter().enumerate() {
             let op = transitions
                 .ops
-                .number(&op(call, transitions.has_processes).to_string());
+                .number(&json::text(&Op::new(call, transitions.has_processes)));
             about
                 .entry(op)
                 .or_insert((position, process.description.reads.contains(&*call.f)));
@@ -281,9 +282,16 @@ impl<'a> Search<'a> {
             let (text, count) = (next.to_string(), known.states.texts.len());
             let next = known.states.number(&text);
             known.bytes += ENTRY_BYTES + (known.states.texts.len() - count) * STATE_COPIES * text.len();
-            let is_observed = matches.next().unwrap_or_else(|| {
-                (op(call, false).get("result")).is_none_or(|observed| is_same(&result, observed))
-            });
+            let is_observed = match (matches.next(), Op::new(call, false).result) {
+                (Some(is_observed), _) => is_observed,
+                (None, Some(observed)) if observed.has_large_integer() => {
+                    let problem = "a result has an integer beyond 64 bits; compare it in `step`, and respond with `matches`";
+                    return Err(error(process.error(problem)));
+                }
+                (None, observed) => {
+                    observed.is_none_or(|it| serde_json::to_value(it).is_ok_and(|it| is_same(&result, &it)))
+                }
+            };
             successors.push((next, result, is_observed));
         }
         Ok(successors)

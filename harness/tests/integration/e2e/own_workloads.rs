@@ -153,6 +153,18 @@ fn a_model_means_what_its_author_wrote() {
             "[9 9 [1 2]]",
         ),
         (
+            "return state, 2**100 + op.key",
+            "1267650600228229401496703205376",
+            "1267650600228229401496703205377N",
+            "1267650600228229401496703205378",
+        ),
+        (
+            "return state, op.key == 0 or op.result > 2**99 and op.result",
+            "true",
+            "1267650600228229401496703205377",
+            "7",
+        ),
+        (
             "return state, {1: op.outcome == 'ok'}",
             "{1 true}",
             "{1 1}",
