@@ -167,15 +167,16 @@ def canonical(value: Any, order: Callable[[list[Any]], list[Any]] = list) -> Any
 
 
 def reordered(state: Any) -> list[Any]:
-    """Equal states whose dictionaries are reversed, or, if they are small, begin with each other key."""
-    twins, shift, size = [], 0, 0
+    """Equal states whose dictionaries are reversed or rotated. Small ones begin with each other key."""
+    twins, shift, shifts = [], 0, 1
 
     def rotate(items: list[Any]) -> list[Any]:
-        nonlocal size
-        size = max(size, len(items) if len(items) <= ROTATED_ITEMS_MAX else 0)
+        nonlocal shifts
+        if len(items) > 2:
+            shifts = max(shifts, len(items) if len(items) <= ROTATED_ITEMS_MAX else 2)
         return items[shift:] + items[:shift] if shift else items[::-1]
 
-    while shift == 0 or (shift < size and size > 2):
+    while shift < shifts:
         twins.append(canonical(state, rotate))
         shift += 1
     return twins
@@ -246,6 +247,11 @@ def to_json(value: Any) -> Any:
 def expected_json(value: Any) -> Any:
     """A model's result may also be an exact number."""
     return float(value) if isinstance(value, (Decimal, Fraction)) else to_json(value)
+
+
+def unrounded(digits: str) -> int | str:
+    """An integer, or its digits if Splitbrain would round it."""
+    return int(digits) if -(2**63) <= int(digits) < 2**64 else digits
 
 
 def check_integers(value: Any) -> None:
@@ -425,9 +431,12 @@ def serve_model(path: str) -> None:
             model = model or Model(load(path))
             fields = getattr(model, request.pop("type"))(**request)
             response = encode(fields)
-            # The results of a step were already compared, and are only displayed.
-            if "matches" not in fields and LONG_NUMBER.search(response):
-                check_integers(fields)
+            if LONG_NUMBER.search(response):
+                # The results of a step were already compared, and are only displayed.
+                if "matches" in fields:
+                    response = encode(json.loads(response, parse_int=unrounded))
+                else:
+                    check_integers(fields)
         except NeedsProcess:
             response = encode({"restart": "process"})
         except BaseException as error:  # noqa: BLE001 - Splitbrain interrupts a workload that hangs, to get its traceback

@@ -218,6 +218,16 @@ fn equal_dictionaries_are_one_state_unless_the_model_uses_their_order() {
     for (order, code) in [("[0 1]", 0), ("[1 0]", 0), ("[1]", 1)] {
         check(&first_round, "list(state)", order, code);
     }
+    // The middle key of seven is either of the two concurrent ones.
+    let add = |key| {
+        format!(
+            "{{:process 0 :type :invoke :f :add :value {key}}}\n{{:process 0 :type :ok :f :add :value {key}}}\n"
+        )
+    };
+    let seven = (2..5).map(add).collect::<String>() + &first_round + &(5..7).map(add).collect::<String>();
+    for (result, code) in [("0", 0), ("1", 0), ("2", 1)] {
+        check(&seven, "list(state)[3]", result, code);
+    }
     // Reversing three keys leaves the middle one in its place.
     let third = "{:process 0 :type :invoke :f :add :value 2}\n{:process 0 :type :ok :f :add :value 2}\n";
     for result in ["true", "false"] {
