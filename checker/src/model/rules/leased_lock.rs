@@ -115,10 +115,12 @@ struct Lock {
     tokens: Growing,
     /// By token and position, the start and the end of each acquisition, and the earliest time at which its lease can expire.
     grants: BTreeMap<(i64, u32), (u64, u64, u64)>,
-    /// By token and position, the start and the end of each release.
-    releases: BTreeMap<(i64, u32), (u64, u64)>,
+    /// By token and position, the start and the end of each release, and whether it returned `false`.
+    releases: BTreeMap<(i64, u32), (u64, u64, bool)>,
     /// Until when the acquisitions that have left `grants` certainly hold the lock, and which of them does.
     held: Option<(u64, u32)>,
+    /// The same if the releases that returned `false` had no effect.
+    possibly_held_ns: u64,
     /// The position and the token of the last acquisition of each process.
     last: FxHashMap<Process, (u32, i64)>,
     /// The last write of each value, and the acquisition before it.
@@ -143,7 +145,9 @@ impl Lock {
             Op::Acquire(token) => self.acquire(calls, at, call, token, findings),
             Op::Release(token) => {
                 let end_ns = call.end_ns().unwrap_or(u64::MAX);
-                self.releases.insert((token, at), (call.invoked_ns, end_ns));
+                let is_refused = answer(call) == Some(&Datum::Bool(false));
+                self.releases
+                    .insert((token, at), (call.invoked_ns, end_ns, is_refused));
             }
             Op::Write(value) => self.write(calls, at, call, value, findings),
         }
@@ -237,18 +241,30 @@ impl Lock {
                         fact() + ", and without timestamps its lease cannot be checked; record `:time` in nanoseconds"
                     }),
                 }
+            } else if end_ns < self.possibly_held_ns {
+                findings.doubt(|| {
+                    format!(
+                        "{} was granted the lock after a release that returned false; record a release that had no \
+                         effect as `:fail`, and any other with its token",
+                        calls.who(at)
+                    )
+                });
             }
             // A release that ended before the grant released nothing.
             let granted_ns = self.held.map_or(start_ns, |(until_ns, _)| {
                 until_ns.clamp(start_ns, end_ns.max(start_ns))
             });
-            let mut releases = self
-                .releases
-                .range((token, 0)..=(token, u32::MAX))
-                .map(|(_, times)| *times);
-            let release = releases.find(|(_, end_ns)| *end_ns >= granted_ns);
-            let released_ns = release.map_or(u64::MAX, |(start_ns, _)| start_ns);
-            self.held = self.held.max(Some((released_ns.min(expiry_ns), at)));
+            let until_ns = |counts_refused: bool| {
+                let mut releases = self
+                    .releases
+                    .range((token, 0)..=(token, u32::MAX))
+                    .map(|(_, it)| *it);
+                let release = releases
+                    .find(|&(_, end_ns, is_refused)| end_ns >= granted_ns && (counts_refused || !is_refused));
+                release.map_or(u64::MAX, |(start_ns, ..)| start_ns).min(expiry_ns)
+            };
+            self.possibly_held_ns = self.possibly_held_ns.max(until_ns(false));
+            self.held = self.held.max(Some((until_ns(true), at)));
         }
     }
 }

@@ -417,6 +417,10 @@ fn a_lease_is_measured_only_with_timestamps() {
     assert_eq!(lock(&[&first, &ok(0, "release", "1"), &second]), "valid");
     assert_eq!(lock(&[&first, &ok(0, "release", "nil"), &second]), "valid");
     assert_eq!(lock(&[&first, &ok(1, "release", "nil"), &second]), "unknown");
+    assert_eq!(
+        lock(&[&first, &op(0, "release", "1", "ok", "false"), &second]),
+        "unknown"
+    );
     assert_eq!(lock(&[&second, &first]), "token-went-back");
     let timed = |step_ms: u64| {
         let mut text = String::new();
