@@ -6,9 +6,10 @@ use async_trait::async_trait;
 use serde_json::Value;
 use splitbrain_service::objects::{Content, Kind, Step};
 use splitbrain_service::wire::ErrorCode;
+use url::{Position, Url};
 
+use super::Config;
 use super::mapping::{Received, as_integer};
-use super::{Config, redirect};
 use crate::client::{Client, Context, UNAUTHORIZED, before_write, malformed, unsupported};
 use crate::driver::Endpoint;
 use crate::http_client::{HttpClient, Request, Response};
@@ -60,29 +61,20 @@ impl DeclaredClient {
             let location = response
                 .header("location")
                 .filter(|_| REDIRECTS.contains(&response.status));
-            let Some(location) =
-                location.and_then(|location| redirect::resolve(scheme, &request.target, location))
-            else {
+            let Some((base, location)) = location.and_then(|location| {
+                let base = Url::parse(&format!("{scheme}://{addr}{}", request.target)).ok()?;
+                let url = base.join(location).ok()?;
+                matches!(url.scheme(), "http" | "https").then_some((base, url))
+            }) else {
                 return Ok((response, redirects > 0));
             };
-            if let Some(host) = location.host() {
-                let default = if location.scheme_str() == Some("https") {
-                    443
-                } else {
-                    80
-                };
-                let address = format!("{host}:{}", location.port_u16().unwrap_or(default));
-                addr = self
-                    .config
-                    .hosts
-                    .resolve(&address)
-                    .map_err(|error| after_redirect(&error.to_string()))?
-                    .1;
+            if base.origin() != location.origin() {
+                let (host, port) = (location.host_str(), location.port_or_known_default());
+                let address = format!("{}:{}", host.unwrap_or_default(), port.unwrap_or_default());
+                let resolved = self.config.hosts.resolve(&address);
+                addr = resolved.map_err(|error| after_redirect(&error.to_string()))?.1;
             }
-            request.target = location
-                .path_and_query()
-                .map_or("/", |target| target.as_str())
-                .to_owned();
+            location[Position::BeforePath..Position::AfterQuery].clone_into(&mut request.target);
             self.other.take_if(|other| other.addr != addr);
             client = self
                 .other

@@ -2,7 +2,6 @@
 
 mod client;
 pub(crate) mod mapping;
-mod redirect;
 
 use std::collections::BTreeMap;
 use std::io;
