@@ -9,6 +9,7 @@ mod launch;
 mod patch;
 mod signals;
 mod sockets;
+mod timer_access;
 mod timers;
 mod tracee;
 

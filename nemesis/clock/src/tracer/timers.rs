@@ -2,6 +2,7 @@
 //! each deadline, and makes the process arm the timer again when its clock changes. Times are in nanoseconds.
 
 use std::collections::HashMap;
+use std::os::fd::AsFd;
 use std::sync::atomic::Ordering::SeqCst;
 
 use nix::Result;
@@ -9,13 +10,10 @@ use nix::errno::Errno;
 use nix::libc::{self, c_long, clockid_t};
 use nix::unistd::Pid;
 
-use super::frame::PRIVATE;
+use super::timer_access::{Call, Handle, Id, Setting};
 use super::tracee::{self, Registers, SECOND, Tracee};
 use crate::page::{NEVER, Page, Reading, host};
 
-/// Where the tracer's calls have the new and the old setting of a timer.
-const NEW: u64 = PRIVATE;
-const OLD: u64 = PRIVATE + 32;
 /// The flag is the same for both kinds of timer that have it.
 const ABSOLUTE: u64 = libc::TIMER_ABSTIME as u64;
 const WALL_CLOCKS: [clockid_t; 3] = [libc::CLOCK_REALTIME, libc::CLOCK_REALTIME_ALARM, libc::CLOCK_TAI];
@@ -24,72 +22,6 @@ const MONOTONIC_CLOCKS: [clockid_t; 3] = [
     libc::CLOCK_BOOTTIME,
     libc::CLOCK_BOOTTIME_ALARM,
 ];
-
-/// Makes a system call in the process.
-type Call<'a> = &'a dyn Fn(c_long, [u64; 6]) -> Result<u64>;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Id {
-    File(i32),
-    Posix(i32),
-    Real,
-}
-
-/// An `itimerspec` or an `itimerval`.
-#[derive(Clone, Copy, Debug, Default)]
-struct Setting {
-    interval: i64,
-    value: i64,
-}
-
-impl Id {
-    fn unit(self) -> i64 {
-        if self == Self::Real { 1_000 } else { 1 }
-    }
-
-    /// Reads a setting, if it is valid.
-    fn read(self, tracee: Tracee, address: u64) -> Option<Setting> {
-        let words = tracee.read_words::<4>(address).ok()?.map(u64::cast_signed);
-        let time = |seconds: i64, fraction: i64| {
-            (seconds >= 0 && (0..SECOND / self.unit()).contains(&fraction)).then(|| {
-                seconds
-                    .saturating_mul(SECOND)
-                    .saturating_add(fraction * self.unit())
-                    .min(NEVER)
-            })
-        };
-        Some(Setting {
-            interval: time(words[0], words[1])?,
-            value: time(words[2], words[3])?,
-        })
-    }
-
-    fn write(self, tracee: Tracee, address: u64, setting: Setting) -> Result<()> {
-        tracee.write_time(address, setting.interval, self.unit())?;
-        tracee.write_time(address + 16, setting.value, self.unit())
-    }
-
-    fn get(self, tracee: Tracee, call: Call<'_>) -> Result<Setting> {
-        let (number, id) = match self {
-            Self::File(id) => (libc::SYS_timerfd_gettime, id),
-            Self::Posix(id) => (libc::SYS_timer_gettime, id),
-            Self::Real => (libc::SYS_getitimer, libc::ITIMER_REAL),
-        };
-        call(number, [id as u64, OLD, 0, 0, 0, 0])?;
-        self.read(tracee, OLD).ok_or(Errno::EFAULT)
-    }
-
-    /// Returns the old setting.
-    fn set(self, tracee: Tracee, call: Call<'_>, flags: u64, setting: Setting) -> Result<Setting> {
-        self.write(tracee, NEW, setting)?;
-        match self {
-            Self::File(id) => call(libc::SYS_timerfd_settime, [id as u64, flags, NEW, OLD, 0, 0]),
-            Self::Posix(id) => call(libc::SYS_timer_settime, [id as u64, flags, NEW, OLD, 0, 0]),
-            Self::Real => call(libc::SYS_setitimer, [libc::ITIMER_REAL as u64, NEW, OLD, 0, 0, 0]),
-        }?;
-        self.read(tracee, OLD).ok_or(Errno::EFAULT)
-    }
-}
 
 /// What a program has asked for.
 #[derive(Clone, Copy, Debug)]
@@ -148,13 +80,17 @@ impl Timers {
         self.processes.remove(&tracee.0);
     }
 
-    fn process(&mut self, tracee: Tracee) -> &mut Process {
-        let owner = self.owners.entry(tracee).or_insert_with(|| {
+    fn owner(&mut self, tracee: Tracee) -> Pid {
+        *self.owners.entry(tracee).or_insert_with(|| {
             tracee
                 .fields("status", ["Tgid"], 10)
                 .map_or(tracee.0, |[id]| Pid::from_raw(id as i32))
-        });
-        self.processes.entry(*owner).or_default()
+        })
+    }
+
+    fn process(&mut self, tracee: Tracee) -> &mut Process {
+        let owner = self.owner(tracee);
+        self.processes.entry(owner).or_default()
     }
 
     /// Executes the call at whose seccomp stop the thread is.
@@ -198,14 +134,21 @@ impl Timers {
     /// Makes an interrupted thread arm the outdated timers of its process again, with the `syscall` instruction at that
     /// address. Returns whether one may have fired early.
     pub(super) fn rearm(&mut self, tracee: Tracee, syscall: u64) -> Result<bool> {
-        let (registers, process) = (tracee.registers()?, self.process(tracee));
+        let (registers, owner) = (tracee.registers()?, Tracee(self.owner(tracee)));
+        let process = self.process(tracee);
         let outdated: Vec<(Id, Timer)> = process.armed.extract_if(|_, timer| timer.is_outdated()).collect();
         let is_late = outdated.iter().any(|(_, timer)| timer.may_have_fired_early());
         let mask = tracee.swap_signal_mask(u64::MAX)?;
         let call = |number, arguments| tracee.call(registers, syscall, number, arguments);
         for (id, timer) in outdated {
+            // A descriptor cannot be duplicated if it is closed, or if the first thread has exited.
+            let duplicate = match id {
+                Id::File(file) => owner.descriptor(file).ok(),
+                _ => None,
+            };
+            let handle = Handle::new(id, tracee, &call, duplicate.as_ref().map(AsFd::as_fd));
             // Other errors mean that the timer has been closed or deleted.
-            if process.rearm(tracee, &call, id, &timer) == Err(Errno::ESRCH) {
+            if process.rearm(handle, &timer) == Err(Errno::ESRCH) {
                 return Err(Errno::ESRCH);
             }
         }
@@ -215,11 +158,9 @@ impl Timers {
 }
 
 impl Process {
-    fn clock(&self, tracee: Tracee, id: Id) -> Option<clockid_t> {
-        match id {
-            Id::File(file) => tracee
-                .fields(&format!("fdinfo/{file}"), ["clockid"], 10)
-                .map(|[it]| it as clockid_t),
+    fn clock(&self, handle: Handle<'_>) -> Option<clockid_t> {
+        match handle.id {
+            Id::File(_) => handle.field("clockid").map(|it| it as clockid_t),
             Id::Posix(timer) => self.clocks.get(&timer).copied(),
             Id::Real => None,
         }
@@ -249,7 +190,9 @@ impl Process {
                     interval: 0,
                     value: i64::from(first as u32) * SECOND,
                 };
-                let left = self.set(tracee, call, page, Id::Real, 0, setting)?.value;
+                let left = self
+                    .set(Handle::new(Id::Real, tracee, call, None), page, 0, setting)?
+                    .value;
                 // The kernel rounds to the nearest second, but never to 0.
                 return Ok(((left + SECOND / 2) / SECOND).max(left.signum()) as u64);
             }
@@ -261,14 +204,13 @@ impl Process {
             }
             _ => return call(number, arguments),
         };
+        let handle = Handle::new(id, tracee, call, None);
         let previous = match new.map(|address| id.read(tracee, address)) {
-            None => id
-                .get(tracee, call)
-                .map(|it| to_virtual(it, self.armed.get(&id), page))?,
-            Some(Some(setting)) => self.set(tracee, call, page, id, flags, setting)?,
+            None => handle.get().map(|it| to_virtual(it, self.armed.get(&id), page))?,
+            Some(Some(setting)) => self.set(handle, page, flags, setting)?,
             // setitimer(2) takes a null pointer for zeros.
             Some(None) if (id, new) == (Id::Real, Some(0)) => {
-                self.set(tracee, call, page, id, 0, Setting::default())?
+                self.set(handle, page, 0, Setting::default())?
             }
             Some(None) => return call(number, arguments),
         };
@@ -281,29 +223,26 @@ impl Process {
     /// Arms or disarms a timer for the program, and returns the old setting.
     fn set(
         &mut self,
-        tracee: Tracee,
-        call: Call<'_>,
+        handle: Handle<'_>,
         page: &'static Page,
-        id: Id,
         flags: u64,
         mut setting: Setting,
     ) -> Result<Setting> {
-        let previous = self.armed.get(&id).copied();
+        let previous = self.armed.get(&handle.id).copied();
         let old = if setting.value == 0 {
             setting.interval = page.to_host(setting.interval, page.timer_rate.load(SeqCst));
-            id.set(tracee, call, flags, setting)
-                .inspect(|_| _ = self.armed.remove(&id))
+            handle
+                .set(flags, setting)
+                .inspect(|_| _ = self.armed.remove(&handle.id))
         } else {
             let is_absolute = flags & ABSOLUTE != 0;
-            let is_wall = is_absolute && self.clock(tracee, id).is_some_and(|it| WALL_CLOCKS.contains(&it));
+            let is_wall = is_absolute && self.clock(handle).is_some_and(|it| WALL_CLOCKS.contains(&it));
             if !is_absolute {
                 setting.value = (setting.value + page.read().monotonic).min(NEVER);
             }
             self.arm(
-                tracee,
-                call,
+                handle,
                 page,
-                id,
                 Request {
                     setting,
                     is_wall,
@@ -318,21 +257,19 @@ impl Process {
     /// Returns the old setting in the host's time. `unread` earlier expirations of a periodic timer are added to its count.
     fn arm(
         &mut self,
-        tracee: Tracee,
-        call: Call<'_>,
+        handle: Handle<'_>,
         page: &'static Page,
-        id: Id,
         mut request: Request,
         unread: i64,
     ) -> Result<Setting> {
-        let (rate, armed) = (page.timer_rate.load(SeqCst), page.read());
+        let (id, rate, armed) = (handle.id, page.timer_rate.load(SeqCst), page.read());
         let now = armed.monotonic + if request.is_wall { armed.offset } else { 0 };
         let Setting { interval, value } = &mut request.setting;
         let host_interval = (page.to_host(*interval, rate) + id.unit() - 1) / id.unit() * id.unit();
         let mut missed = unread;
         // The kernel counts the periods of a deadline in the past.
         let clock = (*interval > 0 && (unread > 0 || *value <= now))
-            .then(|| self.clock(tracee, id))
+            .then(|| self.clock(handle))
             .flatten();
         if clock.is_some() && *value <= now {
             let periods = (now - *value) / *interval + 1;
@@ -352,9 +289,7 @@ impl Process {
                 )
             }
         };
-        let old = id.set(
-            tracee,
-            call,
+        let old = handle.set(
             flags,
             Setting {
                 interval: host_interval,
@@ -380,8 +315,9 @@ impl Process {
         Ok(old)
     }
 
-    fn rearm(&mut self, tracee: Tracee, call: Call<'_>, id: Id, timer: &Timer) -> Result<()> {
-        let (before, actual) = (host(libc::CLOCK_MONOTONIC), id.get(tracee, call)?);
+    fn rearm(&mut self, handle: Handle<'_>, timer: &Timer) -> Result<()> {
+        let id = handle.id;
+        let (before, actual) = (host(libc::CLOCK_MONOTONIC), handle.get()?);
         let deadlines = before + actual.value - timer.uncertainty
             ..=host(libc::CLOCK_MONOTONIC) + actual.value + id.unit();
         // It may have expired, or have been set through another descriptor.
@@ -392,11 +328,9 @@ impl Process {
         }
         let (mut request, mut unread) = (timer.request, 0);
         if actual.interval > 0 {
-            if let Id::File(file) = id {
-                unread = take_expirations(tracee, call, file)?;
-            }
+            unread = handle.take_expirations();
             // Once it is disarmed, the number of periods that have passed is final.
-            let left = id.set(tracee, call, 0, Setting::default())?.value;
+            let left = handle.set(0, Setting::default())?.value;
             let next = host(libc::CLOCK_MONOTONIC)
                 + if left > 0 {
                     left + id.unit()
@@ -406,25 +340,7 @@ impl Process {
             let periods = (next - timer.host.value).max(0) / actual.interval;
             request.setting.value += periods * request.setting.interval;
         }
-        self.arm(tracee, call, timer.page, id, request, unread).map(drop)
-    }
-}
-
-/// The expirations that the program has not read. Setting a timer discards them, so they are added again.
-fn take_expirations(tracee: Tracee, call: Call<'_>, file: i32) -> Result<i64> {
-    tracee.write(NEW, OLD)?;
-    tracee.write(NEW + 8, 8)?;
-    match call(
-        libc::SYS_preadv2,
-        [file as u64, NEW, 1, u64::MAX, 0, libc::RWF_NOWAIT as u64],
-    ) {
-        Ok(_) => tracee.read(OLD).map(u64::cast_signed),
-        Err(Errno::EAGAIN) => Ok(0),
-        Err(Errno::ESRCH) => Err(Errno::ESRCH),
-        // Older kernels do not support the flag for timers.
-        Err(_) => Ok(tracee
-            .fields(&format!("fdinfo/{file}"), ["ticks"], 10)
-            .map_or(0, |[it]| it as i64)),
+        self.arm(handle, timer.page, request, unread).map(drop)
     }
 }
 
