@@ -216,6 +216,40 @@ fn a_repeated_sigterm_does_not_interrupt_the_healing() {
 
 #[test]
 #[ignore = "needs python3; run make test-systems"]
+fn a_hangup_or_a_quit_heals_the_faults() {
+    let server = Server::start("prefixed");
+    let workspace = workspace(server.1, &["pause one 1 600"]);
+    for sent in [Signal::SIGHUP, Signal::SIGQUIT] {
+        // The tests may have inherited these signals as ignored.
+        let mut command = Command::new("env");
+        command
+            .args(["--default-signal", env!("CARGO_BIN_EXE_splitbrain")])
+            .args(LONG_RUN.split(' '));
+        let child = command
+            .current_dir(&workspace.0)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        wait_until("the fault is injected", || workspace.path("fault").exists());
+        signal(&child, sent);
+        finish(child, 143);
+        assert!(!workspace.path("fault").exists(), "{sent}");
+    }
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn a_fault_whose_inject_command_timed_out_stays_pending() {
+    let server = Server::start("prefixed");
+    let workspace = blocking_workspace(&server, "touch fault");
+    workspace.expect(LONG_RUN, 4);
+    assert_contains(&workspace.results().reason, &["may take effect later"]);
+    assert!(workspace.path(PENDING).exists());
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
 fn heal_waits_for_the_inject_command_of_a_killed_run() {
     let server = Server::start("prefixed");
     let workspace = blocking_workspace(&server, "touch fault");

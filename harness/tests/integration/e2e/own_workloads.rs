@@ -302,6 +302,7 @@ fn final_operations_receive_their_results() {
     workspace.expect("run system.toml --time-limit 2s --seed 1", 3);
     let results = serde_json::to_string(&workspace.results()).unwrap();
     assert!(results.contains("`final()` did not finish"), "{results}");
+    workspace.expect("check --model jobs.py store/latest", 3);
 }
 
 #[test]
