@@ -170,6 +170,8 @@ impl<'a> Search<'a> {
                     stuck.dead.clear();
                     found = self.explain(&stuck);
                 }
+                // The explanation also visits states that no order of the history reaches.
+                self.stop.get_mut().take_if(|stop| matches!(stop, Stop::Error(_)));
                 if self.stop.get_mut().is_none() {
                     *self.stop.get_mut() = self.check_omitted_reads().err();
                 }
