@@ -9,6 +9,7 @@
 
 mod delivery;
 mod events;
+mod revisions;
 mod timeline;
 
 use rustc_hash::FxHashSet;

@@ -1,14 +1,19 @@
 //! Checks that the updates can have made the known changes in the order of their revisions.
 //!
 //! An indeterminate update that nobody observed is *hidden*. It can have taken effect only at a revision that no change
-//! has and no watch covers. Without hidden updates the check is exact; with them it reports only certain violations.
+//! has and no watch covers. The check does not consider how hidden deletes and deletes that found no key constrain
+//! other hidden updates. If the history depends on such a combination, the verdict is unknown.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::events::{Change, Key, Keys, Received};
+use super::revisions::Revisions;
 use crate::call::Call;
 use crate::history::Outcome;
 use crate::model::rules::{Example, Findings, Source};
+
+const UNOBSERVED: &str = "the results of some deletes depend on indeterminate updates that no watcher received; \
+    watch every revision before it is compacted";
 
 /// A time, and the call that began or ended then.
 type Moment = (u64, u32);
@@ -57,6 +62,8 @@ struct Updates {
     /// How many hidden deletes were needed so far, and the last position at which the latest leaves the key absent.
     hidden_deletes: usize,
     absent_until: Option<usize>,
+    /// For each known delete that needs a hidden put, the start of that put and the end of the delete. Both ascend.
+    needed_puts: Vec<(u64, u64)>,
 }
 
 /// The last of the ascending `positions` before `position`, and the next one.
@@ -73,8 +80,10 @@ pub(super) struct Timeline {
     indeterminate: BTreeMap<(Key, Option<i64>), Vec<Moment>>,
     /// The end, the start and the key of each delete that found no key.
     misses: Vec<(Moment, u64, Key)>,
-    /// The first and the last revision of each range in which all changes are known.
-    covered: Vec<(i64, i64)>,
+    /// The revisions whose changes are all known.
+    covered: Revisions,
+    /// The end of each watch, and the last revision that it received.
+    reached: Vec<(u64, i64)>,
 }
 
 impl Timeline {
@@ -87,7 +96,10 @@ impl Timeline {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        size_of_val(&self.entries[..]) + size_of_val(&self.misses[..]) + size_of_val(&self.covered[..])
+        size_of_val(&self.entries[..])
+            + size_of_val(&self.misses[..])
+            + size_of_val(&self.reached[..])
+            + self.covered.bytes()
     }
 
     /// The position of the first change at or after a revision.
@@ -129,7 +141,8 @@ impl Timeline {
         let Some(last) = received.last_revision() else {
             return;
         };
-        self.covered.push((received.from, last));
+        self.covered.insert(received.from, last);
+        self.reached.push((end.0, last));
         let reached = self
             .entries
             .partition_point(|entry| entry.change.revision <= last);
@@ -142,10 +155,17 @@ impl Timeline {
         let mut by_key = self.match_updates();
         self.check_revisions(calls, findings);
         self.merge_covered();
-        for updates in by_key.values_mut() {
-            self.check_deletes(calls, keys, updates, findings);
+        self.check_deletes(calls, keys, &mut by_key, findings);
+        let hidden_deletes = self.check_misses(calls, &mut by_key, findings);
+        let hidden_puts: usize = by_key.values().map(|it| it.needed_puts.len()).sum();
+        let overlaps_put = |&((end_ns, _), start_ns, key): &(Moment, u64, Key)| {
+            let puts = &by_key[&key].needed_puts;
+            let next = puts.get(puts.partition_point(|(_, deleted_ns)| *deleted_ns < start_ns));
+            next.is_some_and(|(put_ns, _)| *put_ns <= end_ns)
+        };
+        if hidden_deletes > 0 && hidden_deletes + hidden_puts > 1 || self.misses.iter().any(overlaps_put) {
+            findings.doubt(|| UNOBSERVED.to_owned());
         }
-        self.check_misses(calls, &mut by_key, findings);
     }
 
     /// Attributes each unacknowledged change to the earliest indeterminate update that can have made it.
@@ -221,26 +241,24 @@ impl Timeline {
     fn merge_covered(&mut self) {
         let known = self.entries.iter().map(|entry| entry.change.revision);
         if known.clone().all(|revision| revision > 0) {
-            self.covered.push((i64::MIN, 0));
+            self.covered.insert(i64::MIN, 0);
         }
-        self.covered.extend(known.map(|revision| (revision, revision)));
-        self.covered.sort_unstable();
-        self.covered.dedup_by(|next, range| {
-            let is_adjacent = next.0 <= range.1.saturating_add(1);
-            range.1 = if is_adjacent { range.1.max(next.1) } else { range.1 };
-            is_adjacent
-        });
+        known.for_each(|revision| self.covered.insert(revision, revision));
+        self.reached.sort_unstable();
+        let mut greatest = i64::MIN;
+        for (_, revision) in &mut self.reached {
+            greatest = greatest.max(*revision);
+            *revision = greatest;
+        }
     }
 
-    /// The greatest revision between two known changes at which an update can be hidden.
-    fn free_revision(&self, after: Option<usize>, before: usize) -> Option<i64> {
-        let revision = |position: usize| self.entries.get(position).map(|entry| entry.change.revision);
-        let last = revision(before).unwrap_or(i64::MAX).checked_sub(1)?;
-        let free = match self.covered[..self.covered.partition_point(|range| range.0 <= last)] {
-            [.., range] if last <= range.1 => range.0.checked_sub(1)?,
-            _ => last,
-        };
-        (after.and_then(revision) < Some(free)).then_some(free)
+    /// The revision that an update must exceed if it began at this time, and follows the change at a position.
+    fn floor(&self, start_ns: u64, after: Option<usize>) -> i64 {
+        let change = after
+            .max(self.last_before(start_ns))
+            .map(|it| self.entries[it].change.revision);
+        let watch = self.reached[..self.reached.partition_point(|it| it.0 < start_ns)].last();
+        change.max(watch.map(|it| it.1)).unwrap_or(i64::MIN)
     }
 
     /// The last change that certainly happened before a time.
@@ -250,25 +268,30 @@ impl Timeline {
             .checked_sub(1)
     }
 
-    /// Reports each delete that removed a key which no put can have created.
+    /// Reports each delete that removed a key which no put can have created. Each hidden put takes the least revision that
+    /// is possible, which leaves the most to the later ones.
     fn check_deletes(
         &self,
         calls: &impl Source,
         keys: &Keys,
-        updates: &mut Updates,
+        by_key: &mut BTreeMap<Key, Updates>,
         findings: &mut Findings,
     ) {
-        let mut previous = None;
-        for &position in &updates.deletes {
-            let (entry, before) = (&self.entries[position], previous.replace(position));
-            let can_hide = |start_ns: &u64| {
-                (self.free_revision(before.max(self.last_before(*start_ns)), position)).is_some()
-            };
-            if around(&updates.puts, position).0 > before {
+        let mut taken = self.covered.clone();
+        for (position, entry) in self.entries.iter().enumerate() {
+            let updates = by_key.entry(entry.change.key).or_default();
+            let before = around(&updates.deletes, position).0;
+            if entry.change.value.is_some() || around(&updates.puts, position).0 > before {
                 continue;
             }
-            if updates.hidden_puts.front().is_some_and(can_hide) {
-                updates.hidden_puts.pop_front();
+            let free = |start_ns: &u64| taken.free_after(self.floor(*start_ns, before));
+            let hidden = updates.hidden_puts.front().and_then(free);
+            if let Some(revision) = hidden.filter(|it| *it < entry.change.revision) {
+                let start_ns = updates.hidden_puts.pop_front();
+                updates
+                    .needed_puts
+                    .extend(start_ns.map(|start_ns| (start_ns, entry.end.0)));
+                taken.insert(revision, revision);
                 continue;
             }
             findings.found("absent-key-deleted", || {
@@ -290,14 +313,16 @@ impl Timeline {
     }
 
     /// Reports each delete that found no key, although the key existed throughout. Each change is placed as late as
-    /// possible, which leaves the most states to the later deletes.
+    /// possible, which leaves the most states to the later deletes. Returns how many hidden updates they may need
+    /// before the last known change, where revisions are scarce.
     fn check_misses(
         &mut self,
         calls: &impl Source,
         by_key: &mut BTreeMap<Key, Updates>,
         findings: &mut Findings,
-    ) {
+    ) -> usize {
         self.misses.sort_unstable();
+        let mut explained = 0;
         // The changes that earlier misses need, each with the end of that miss. Both ascend.
         let mut needed: Vec<(u64, usize)> = Vec::new();
         for &((end_ns, at), start_ns, key) in &self.misses {
@@ -310,6 +335,12 @@ impl Timeline {
                 continue;
             };
             let reach = self.entries.partition_point(|entry| entry.start_ns <= end_ns);
+            // A hidden delete explains nothing that an earlier known one does not.
+            let next_delete = next_delete.filter(|delete| *delete < reach);
+            let reach = next_delete.unwrap_or(reach);
+            let ((last_put, next_put), delete) =
+                (around(&updates.puts, reach), around(&updates.deletes, reach).1);
+            let is_deleted_next = delete.is_some_and(|it| next_put.is_none_or(|put| it < put));
             let used = updates.hidden_deletes + updates.observed_deletes.partition_point(|it| *it < position);
             let has_spare =
                 updates.hidden_deletes + updates.observed_deletes.len() < updates.indeterminate_deletes.len();
@@ -320,14 +351,16 @@ impl Timeline {
             let hidden = spare.and_then(|_| {
                 let first_ns = updates.indeterminate_deletes[0];
                 // Without a hidden put, the next known change of the key must not be a delete.
-                let ((last_put, next_put), delete) =
-                    (around(&updates.puts, reach), around(&updates.deletes, reach).1);
-                let is_blocked = updates.hidden_puts.is_empty()
-                    && delete.is_some_and(|it| next_put.is_none_or(|put| it < put));
+                let is_blocked = updates.hidden_puts.is_empty() && is_deleted_next;
                 let before = last_put.filter(|_| is_blocked).unwrap_or(reach);
-                self.free_revision(self.last_before(first_ns).max(Some(put)), before)
+                let before = self.entries.get(before).map_or(i64::MAX, |it| it.change.revision);
+                let free = self.covered.free_before(before);
+                free.filter(|revision| *revision > self.floor(first_ns, Some(put)))
             });
-            match (next_delete.filter(|delete| *delete < reach), hidden) {
+            if hidden.is_some_and(|revision| self.position(revision) < self.entries.len()) {
+                explained += 1 + usize::from(is_deleted_next && !updates.hidden_puts.is_empty());
+            }
+            match (next_delete, hidden) {
                 (Some(_), Some(_)) => {}
                 (Some(delete), None) => needed.push((end_ns, needed.last().map_or(delete, |it| it.1.max(delete)))),
                 (None, Some(revision)) => {
@@ -346,6 +379,7 @@ impl Timeline {
                 }),
             }
         }
+        explained
     }
 }
 

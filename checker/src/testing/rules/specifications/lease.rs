@@ -59,7 +59,6 @@ fn the_rule_agrees_with_some_time_of_expiry() {
         }
     };
     compare(
-        0,
         history,
         |_, _, answer| {
             if let Datum::Bool(is_held) = answer {

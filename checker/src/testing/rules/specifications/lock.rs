@@ -40,7 +40,6 @@ fn step(&((token, free_ns), now_ns): &(Lock, u64), call: &Call) -> Vec<(Lock, u6
 #[test]
 fn the_rule_agrees_with_a_lock_service() {
     compare(
-        0,
         |choices| generate(choices, (0, 0), perform),
         |choices, _, token| *token = Datum::Int(1 + choices.below(6) as i64),
         |calls| has_order(calls, &((0, 0), 0), &step),

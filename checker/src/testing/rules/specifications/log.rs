@@ -71,7 +71,6 @@ fn as_steps(call: &Call) -> Call {
 #[test]
 fn the_rule_agrees_with_a_log() {
     compare(
-        0,
         |choices| generate(choices, Log::new(), perform),
         |choices, f, answer| match f {
             "send" => *answer = Datum::Int(choices.below(8) as i64),

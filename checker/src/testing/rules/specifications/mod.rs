@@ -112,10 +112,8 @@ fn has_order<S>(calls: &[&Call], state: &S, step: &impl Fn(&S, &Call) -> Vec<S>)
     })
 }
 
-/// Asserts that `is_accepted` by the rule equals `is_allowed` by the specification. Of [`HISTORIES`], the rule may accept
-/// `misses_max` forbidden ones with indeterminate calls.
+/// Asserts that `is_accepted` by the rule equals `is_allowed` by the specification.
 fn compare(
-    misses_max: u64,
     history: impl Fn(&mut Choices) -> Vec<Call>,
     corrupt: fn(&mut Choices, &str, &mut Datum),
     is_allowed: impl Fn(&[&Call]) -> bool,
@@ -146,10 +144,7 @@ fn compare(
         wrong.len() - false_violations
     );
     println!("{counts}");
-    let is_miss = |(expected, _, calls): &(bool, u64, Vec<Call>)| {
-        !expected && calls.iter().any(|call| call.outcome == Outcome::Info)
-    };
-    let is_tolerated = wrong.iter().all(is_miss) && wrong.len() as u64 <= cases(misses_max);
+
     let show = |call: &Call| {
         let (start, end) = (
             call.invoked_ns / NS_PER_MS,
@@ -164,7 +159,7 @@ fn compare(
         )
     };
     assert!(
-        is_tolerated,
+        wrong.is_empty(),
         "{counts}{}",
         String::from_iter(wrong.iter().take(5).map(show))
     );

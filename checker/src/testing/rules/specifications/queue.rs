@@ -57,7 +57,6 @@ fn the_rule_passes_exactly_the_complete_deliveries() {
         }
     };
     compare(
-        0,
         history,
         |choices, _, element| *element = Datum::Int(choices.below(3) as i64),
         is_allowed,

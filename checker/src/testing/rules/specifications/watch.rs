@@ -1,7 +1,10 @@
 //! A store gives each change a greater revision, and a watch returns a gapless run of the changes from its revision on.
 
+use std::cell::Cell;
+
 use super::super::name;
 use super::*;
+use crate::model::RuleVerdict;
 
 /// The changes, each as `[revision key value]`, and the current revision.
 #[derive(Clone, Default)]
@@ -113,12 +116,20 @@ fn corrupt(choices: &mut Choices, f: &str, answer: &mut Datum) {
 
 #[test]
 fn the_rule_agrees_with_a_store() {
-    // The rule does not consider how updates that nobody observed constrain each other.
+    let is_allowed = |calls: &[&Call]| has_order(calls, &Store::default(), &Store::step);
+    let undecided = Cell::new(0);
     compare(
-        4,
         |choices| generate(choices, Store::default(), perform),
         corrupt,
-        |calls| has_order(calls, &Store::default(), &Store::step),
-        |calls| has_no_violation(calls, BuiltIn::Watch),
+        is_allowed,
+        |calls| match super::super::judge(calls, BuiltIn::Watch).verdict {
+            RuleVerdict::Unknown(why) if why.contains("that no watcher received") => {
+                undecided.set(undecided.get() + 1);
+                is_allowed(&Vec::from_iter(&calls.calls))
+            }
+            verdict => !matches!(verdict, RuleVerdict::Invalid(_)),
+        },
     );
+    println!("{} undecided", undecided.get());
+    assert!(undecided.get() < cases(HISTORIES) / 100);
 }
