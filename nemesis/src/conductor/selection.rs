@@ -1,5 +1,7 @@
 //! Resolving the selectors of a trigger to nodes.
 
+use std::num::NonZeroUsize;
+
 use super::{Conductor, Part, PartState};
 use crate::events::Fired;
 use crate::node::Node;
@@ -14,13 +16,15 @@ pub(super) struct Selection {
     /// By ascending term; `None` in a leaderless system.
     leaders: Option<Vec<Node>>,
     previous: Option<Vec<Node>>,
+    /// The nodes of the faults that were due, the latest first. One that was not injected has none.
+    due: Vec<Vec<Node>>,
     /// The nodes that active faults stop or cut off.
     faulty: Vec<Node>,
     /// The receivers of the messages that are held in one direction.
     receivers: Vec<Node>,
 }
 
-fn selectors(text: Option<&str>) -> Option<Vec<Selector>> {
+fn selectors(text: Option<&str>) -> Option<Vec<(Selector, NonZeroUsize)>> {
     Selector::parse(text, &|name| name.parse().ok())
 }
 
@@ -33,6 +37,9 @@ impl Conductor<'_> {
             previous: self.previous.clone(),
             ..Selection::default()
         };
+        let mut due = Vec::from_iter(self.parts.iter().filter(|part| part.state != PartState::Waiting));
+        due.sort_by_key(|part| part.event.start_ms);
+        selection.due = due.iter().rev().map(|part| part.nodes.clone()).collect();
         // A trigger is armed just before the faults that end at its time are healed, and must include their nodes.
         let is_active = |part: &&Part<'_>| {
             matches!(part.state, PartState::InForce { .. }) && part.event.stop_ms > self.healed_by_ms
@@ -63,9 +70,13 @@ impl Selection {
     }
 
     /// Applies each selector to the result of the one before. `pair` is the node of an event and its peer.
-    fn filter(&self, selectors: &[Selector], pair: &[Node]) -> Option<Vec<Node>> {
+    fn filter(&self, selectors: &[(Selector, NonZeroUsize)], pair: &[Node]) -> Option<Vec<Node>> {
         let mut nodes = self.all.clone();
-        for selector in selectors {
+        for (selector, back) in selectors {
+            let earlier = match back.get() {
+                1 => self.previous.as_ref(),
+                back => self.due.get(back - 1).filter(|nodes| !nodes.is_empty()),
+            };
             let leader = match (selector, &self.leaders) {
                 (Selector::Leader | Selector::Follower, Some(leaders)) => {
                     Some(*leaders.iter().rfind(|leader| nodes.contains(leader))?)
@@ -76,9 +87,9 @@ impl Selection {
                 Selector::Any => true,
                 Selector::Leader => Some(*node) == leader,
                 Selector::Follower => self.members.contains(node) && Some(*node) != leader,
-                Selector::Previous => self.previous.as_ref().is_some_and(|it| it.contains(node)),
+                Selector::Previous => earlier.is_some_and(|it| it.contains(node)),
                 Selector::Others => {
-                    self.members.contains(node) && self.previous.as_ref().is_some_and(|it| !it.contains(node))
+                    self.members.contains(node) && earlier.is_some_and(|it| !it.contains(node))
                 }
                 Selector::Healthy => self.members.contains(node) && !self.faulty.contains(node),
                 Selector::Receiver => self.receivers.contains(node),
@@ -116,7 +127,7 @@ impl Selection {
         if !takes_group
             || !matches!(
                 selectors[..],
-                [.., Selector::Previous | Selector::Others | Selector::Pair]
+                [.., (Selector::Previous | Selector::Others | Selector::Pair, _)]
             )
         {
             rng::shuffle(&mut nodes, &mut rng::from_seed(fault.seed));
@@ -142,6 +153,7 @@ mod tests {
             members: Node::range(3),
             leaders: Some(leaders.to_vec()),
             previous: Some(vec![Node(1)]),
+            due: vec![vec![Node(1)], vec![Node(2)], Vec::new()],
             faulty: vec![Node(1)],
             receivers: vec![Node(3)],
         }
@@ -155,10 +167,15 @@ mod tests {
             ("healthy leader", 2),
             ("healthy follower", 3),
             ("receiver", 3),
+            ("previous:2", 2),
+            ("others others:2", 3),
         ] {
             assert_eq!(elected.select(Some(text)), Some(vec![Node(node)]), "{text}");
         }
-        assert_eq!(elected.select(Some("leader healthy")), Some(Vec::new()));
+        for text in ["leader healthy", "previous:3", "others:3", "others:9"] {
+            assert_eq!(elected.select(Some(text)), Some(Vec::new()), "{text}");
+        }
+        assert_eq!(elected.select(Some("previous:0")), None);
         assert_eq!(selection(&[Node(1)]).select(Some("healthy leader")), None);
     }
 

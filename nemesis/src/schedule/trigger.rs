@@ -1,6 +1,7 @@
 //! Triggers: the events at which a fault is injected or healed. Pure data.
 
 use std::fmt;
+use std::num::NonZeroUsize;
 
 use serde::{Deserialize, Serialize};
 
@@ -188,12 +189,27 @@ impl Selector {
     ];
 
     /// Parses selectors that are separated by spaces. `node` resolves a name. No text means any node.
-    pub(crate) fn parse(text: Option<&str>, node: &dyn Fn(&str) -> Option<Node>) -> Option<Vec<Self>> {
-        let parse = |word| match Self::WORDS.iter().find(|(known, _)| *known == word) {
-            Some((_, selector)) => Some(*selector),
-            None => node(word).map(Self::Named),
+    ///
+    /// Each comes with the number of faults that `previous:N` and `others:N` count back, which is 1 by default.
+    pub(crate) fn parse(
+        text: Option<&str>,
+        node: &dyn Fn(&str) -> Option<Node>,
+    ) -> Option<Vec<(Self, NonZeroUsize)>> {
+        let find = |word: &str| {
+            Self::WORDS
+                .iter()
+                .find(|(known, _)| *known == word)
+                .map(|it| it.1)
         };
-        let selectors: Vec<Self> = text
+        let parse = |word: &str| match word.split_once(':') {
+            Some(("previous", back)) => Some((Self::Previous, back.parse().ok()?)),
+            Some(("others", back)) => Some((Self::Others, back.parse().ok()?)),
+            _ => Some((
+                find(word).or_else(|| node(word).map(Self::Named))?,
+                NonZeroUsize::MIN,
+            )),
+        };
+        let selectors: Vec<_> = text
             .unwrap_or("any")
             .split_whitespace()
             .map(parse)
@@ -324,13 +340,13 @@ impl Trigger {
             let node = |name: &str| Node::named(name, first).ok().filter(|node| node.index() < count);
             let selectors = Selector::parse(Some(text), &node).ok_or_else(|| {
                 let words = Selector::WORDS.map(|(word, _)| word).join(", ");
-                format!("`{text}` selects no node; write {words}, or the name of one of the {count} nodes")
+                format!("`{text}` selects no node; write {words}, previous:N or others:N with N from 1, or the name of one of the {count} nodes")
             })?;
             require(
                 has_event
                     || !selectors
                         .iter()
-                        .any(|it| matches!(it, Selector::Peer | Selector::Pair)),
+                        .any(|(it, _)| matches!(it, Selector::Peer | Selector::Pair)),
                 &format_args!(
                     "`{text}` needs an event that has happened; use it only as the `target` of an event other than now"
                 ),

@@ -26,11 +26,39 @@ pub(super) struct Quiet {
     pub(super) tail_ms: u64,
 }
 
+/// The fault at this place, with `previous:N` and `others:N` counting only the faults that are `kept`.
+fn renumbered(fault: &ScheduledFault, place: usize, kept: &[usize]) -> ScheduledFault {
+    let renumber = |word: &str| {
+        let (selector, back) = word.split_once(':')?;
+        let earlier = place
+            .checked_sub(back.parse().ok()?)
+            .filter(|it| kept.contains(it))?;
+        Some(format!(
+            "{selector}:{}",
+            kept.iter().filter(|it| (earlier..place).contains(it)).count()
+        ))
+    };
+    let mut fault = fault.clone();
+    let selectors = fault
+        .at
+        .iter_mut()
+        .flat_map(|at| [&mut at.on, &mut at.peer, &mut at.target]);
+    for text in selectors.flatten() {
+        let words = text
+            .split(' ')
+            .map(|word| renumber(word).unwrap_or_else(|| word.to_owned()));
+        *text = Vec::from_iter(words).join(" ");
+    }
+    fault
+}
+
 impl Timeline {
     /// Only the faults at these places, each as long as it was. The others take the time along that they had for
     /// themselves: it is never quiet for longer than it was.
     pub(super) fn only(&self, places: &[usize]) -> Self {
-        let events = places.iter().map(|at| self.schedule.events[*at].clone());
+        let events = places
+            .iter()
+            .map(|at| renumbered(&self.schedule.events[*at], *at, places));
         let less = Self {
             schedule: Schedule {
                 events: events.collect(),
@@ -231,5 +259,17 @@ mod tests {
             (0, Span::seconds(30))
         );
         assert_eq!(nothing.cut_off(4_000).time_limit, Span::seconds(4));
+    }
+
+    #[test]
+    fn a_selector_keeps_its_fault_when_one_in_between_is_removed() {
+        use splitbrain_nemesis::node::NodeSet;
+        use splitbrain_nemesis::schedule::{EventKind, FaultVariant, Trigger};
+        let fault = ScheduledFault {
+            at: Some(Box::new(Trigger::new(EventKind::Ack, "others:3 healthy"))),
+            ..ScheduledFault::new(FaultVariant::Kill(NodeSet::One), 0, 1, 0)
+        };
+        let on = renumbered(&fault, 4, &[0, 1, 3, 4]).at.unwrap().on;
+        assert_eq!(on.as_deref(), Some("others:2 healthy"));
     }
 }
