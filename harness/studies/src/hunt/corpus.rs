@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use super::combinations::Counts;
 use super::promising::Promising;
 use super::seen::Seen;
 use super::trial::Trial;
@@ -30,6 +31,8 @@ pub(super) struct Corpus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     worth: Option<serde_json::Value>,
     kept: Promising,
+    #[serde(default, skip_serializing_if = "Counts::is_empty")]
+    pub(super) combinations: Counts,
 }
 
 /// What every version of the file says.
@@ -48,6 +51,7 @@ impl Corpus {
             seen: Seen::default(),
             worth: None,
             kept: Promising::default(),
+            combinations: Counts::default(),
         }
     }
 

@@ -9,7 +9,8 @@ use super::field::Field;
 use super::loads::Load;
 use super::pacing::Times;
 use super::pairs::Pairs;
-use super::strategy::{Strategy, TURNS};
+use super::steps::Steps;
+use super::strategy::Strategy;
 use super::trial::Trial;
 use crate::workload::{Random, Workload};
 
@@ -22,6 +23,8 @@ const LOAD_TO_START: u64 = 10;
 const FIRST_MS: u64 = 5_000;
 /// The least number of failover times in a run of episodes.
 const FAILOVERS: u64 = 8;
+/// The first runs are short, so that many strategies get an early turn.
+const SHORT_TURNS: usize = 30;
 /// A start of this duration fits into the usual gap between two bursts.
 const QUICK_START_MS: u64 = 400;
 
@@ -36,6 +39,7 @@ pub(super) struct Generator {
     /// How many of them had the strategy `crashes`.
     crash_runs: usize,
     pub(super) pairs: Pairs,
+ pub(super) steps: Steps,
 }
 
 impl Generator {
@@ -48,7 +52,7 @@ impl Generator {
             turns,
             turn: 0,
             crash_runs: 0,
-            pairs: Pairs::default(),
+            pairs: Pairs::default(), steps: Steps::new(field),
         }
     }
 
@@ -64,6 +68,9 @@ impl Generator {
     pub(super) fn next(&mut self, field: &Field, corpus: &mut Corpus, times: Times, left_ms: u64) -> Trial {
         let (mut strategy, load_ms) = (self.turns[self.turn % self.turns.len()], self.next_ms(times));
         self.turn += 1;
+        if matches!(strategy, Strategy::Steps) && let Some(trial) = self.steps.repetition() {
+            return Trial { seed: self.random.below(u64::from(u32::MAX)), ..trial };
+        }
         if strategy.needs_leases() {
             if !field.has_leases() {
                 strategy = Strategy::Episodes(Shape::DeposedLeader);
@@ -73,6 +80,10 @@ impl Generator {
         }
         let trial = match strategy {
             Strategy::Episodes(shape) => self.episodes(shape, field, times, (load_ms, left_ms)),
+            Strategy::Steps => {
+                let load_ms = (2 * load_ms).max(FAILOVERS * times.failover_ms).min(left_ms);
+                (self.steps).next((field, times), &mut corpus.combinations, load_ms, &mut self.random)
+            }
             Strategy::Mutation => self.mutation(field, corpus),
             Strategy::Crashes => self.crashes(field, times, load_ms),
             Strategy::Contention => self.contention(field, load_ms),
@@ -179,9 +190,9 @@ impl Generator {
             Shape::Rotation | Shape::LateMessage | Shape::Chain if random.below(5) == 0 => Load::HotKeys,
             _ => Load::Light,
         };
-        // A light load costs little more than starting and checking its cluster, so it lasts longer once most strategies had a turn.
+        // A light load costs little more than starting and checking its cluster, so it lasts longer after the first turns.
         let load_ms = load_ms
-            * if matches!(load, Load::Light | Load::IdleLeases) && self.turn > TURNS.len() / 3 {
+            * if matches!(load, Load::Light | Load::IdleLeases) && self.turn > SHORT_TURNS {
                 3
             } else {
                 1
@@ -272,7 +283,8 @@ impl Generator {
     fn mutation(&mut self, field: &Field, corpus: &mut Corpus) -> Option<Trial> {
         let random = &mut self.random;
         let mut trial = corpus.choose(|trial| field.has(trial), random)?;
-        let has_triggers = trial.has_triggers();
+        trial.planned.clear();
+let has_triggers = trial.has_triggers();
         for fault in &mut trial.schedule.events {
             if random.below(3) > 0 {
                 continue;
@@ -300,12 +312,13 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::hunt::seen::tests::sight;
+use crate::hunt::strategy::rotation;
     use crate::options::TestOptions;
 
     /// Checks that `run` accepts each generated run, and returns their strategies.
     fn strategies(field: &Field, turns: u64) -> BTreeSet<String> {
         let directory = tempfile::tempdir().unwrap();
-        let (mut generator, mut corpus) = (Generator::new(1, field, TURNS.to_vec()), Corpus::new("test"));
+        let (mut generator, mut corpus) = (Generator::new(1, field, rotation()), Corpus::new("test"));
         let times = Times::FAST;
         let lines = [
             (2, "n1", "lost contact with n2"),
@@ -331,7 +344,7 @@ mod tests {
 
     #[test]
     fn every_strategy_generates_valid_runs() {
-        let all: BTreeSet<_> = TURNS.iter().map(|it| it.name().to_owned()).collect();
+        let all: BTreeSet<_> = rotation().iter().map(|it| it.name().to_owned()).collect();
         for system in ["raft", "zab", "etcd"] {
             let (mut field, mut all) = (Field::unrestricted(system), all.clone());
             let step = |op| Trigger {

@@ -10,6 +10,7 @@
 //! Coverage is the traffic between nodes around a fault, as `run --coverage` records it (Mallory: Meng et al., CCS 2023).
 //! The bundled protocols are simulated at the same time, with the CPU time that is left (`simulator.rs`).
 
+mod combinations;
 mod corpus;
 mod corruption;
 mod crash_points;
@@ -30,6 +31,7 @@ mod script;
 mod search;
 mod seen;
 mod simulator;
+mod steps;
 mod strategy;
 mod swarm;
 mod trial;

@@ -1,7 +1,9 @@
 //! Writing a schedule as a sequence of steps: inject at an event, wait, heal.
 
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{EventKind, FaultVariant, Naming, Schedule, ScheduledFault, Trigger};
+use splitbrain_nemesis::schedule::{
+    EventKind, FaultKind, FaultVariant, Naming, Schedule, ScheduledFault, Trigger,
+};
 
 use super::pacing::Times;
 use crate::shrink::REST_MS;
@@ -13,6 +15,7 @@ const ACTIVE: u64 = u64::MAX;
 pub(super) type Handle = Option<usize>;
 
 /// A schedule under construction.
+#[derive(Clone)]
 pub(super) struct Script {
     faults: Vec<ScheduledFault>,
     now_ms: u64,
@@ -33,6 +36,18 @@ impl Script {
 
     pub(super) fn is_empty(&self) -> bool {
         self.faults.is_empty()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.faults.len()
+    }
+
+    /// The selector `previous` or `others` by which the next trigger refers to this fault.
+    pub(super) fn selector(&self, word: &str, fault: usize) -> String {
+        match self.faults.len() - fault {
+            1 => word.to_owned(),
+            back => format!("{word}:{back}"),
+        }
     }
 
     /// How long it will probably take.
@@ -63,6 +78,10 @@ impl Script {
         if variant.stops() == Some(NodeSet::All) {
             self.waits_ms += self.times.start_ms.saturating_sub(self.times.failover_ms);
         }
+        // These end only when the change is complete.
+        if [FaultKind::Membership, FaultKind::Upgrade].contains(&variant.kind()) {
+            self.waits_ms += 2 * self.times.phase_ms();
+        }
         let (index, at) = (self.faults.len(), Some(self.awaited(at)));
         self.faults.push(ScheduledFault {
             id: index as u32,
@@ -85,12 +104,18 @@ impl Script {
 
     /// Waits for an event, and heals a fault.
     pub(super) fn heal_at(&mut self, fault: Handle, until: Trigger) {
-        let Some(index) = fault else { return };
+        if let Some(index) = fault {
+            self.heal_at_next(index, until);
+            self.wait(1);
+        }
+    }
+
+    /// The same at the time of the next fault, whose trigger then sees all events of the healed nodes.
+    pub(super) fn heal_at_next(&mut self, index: usize, until: Trigger) {
         // Faults that end at the same time are healed in the order of their starts.
         self.wait(1);
         self.faults[index].until = Some(self.awaited(until));
-        self.heal(fault);
-        self.wait(1);
+        self.heal(Some(index));
     }
 
     /// Heals the faults that are still active, and rests.

@@ -7,6 +7,8 @@ use crate::names;
 /// A way to generate a run.
 #[derive(Clone, Copy)]
 pub(super) enum Strategy {
+    /// Episodes that are composed of a state, a fault and a probe.
+    Steps,
     Episodes(Shape),
     /// Timed faults. Each workload gets one such run first.
     Bursts,
@@ -19,53 +21,34 @@ pub(super) enum Strategy {
     Pairs,
 }
 
-/// The order in which strategies take turns. A slow system completes few runs, so every prefix is diverse.
-pub(super) const TURNS: [Strategy; 40] = {
-    use Shape::*;
-    use Strategy::{Bursts, Contention, Crashes, Episodes, Mutation, Pairs};
-    [
-        Bursts,
-        Episodes(Rotation),
-        Episodes(DeposedLeader),
-        Episodes(ShortTerms),
-        Episodes(LaggingNode),
-        Episodes(Rotation),
-        Episodes(ContestedElection),
-        Episodes(InterruptedChange),
-        Episodes(LeaseRace),
-        Bursts,
-        Pairs,
-        Episodes(ShortTerms),
-        Crashes,
-        Episodes(LateMessage),
-        Episodes(ReelectedLeader),
-        Episodes(DeposedLeader),
-        Episodes(RelayedCatchUp),
-        Pairs,
-        Bursts,
-        Contention,
-        Episodes(Chain),
-        Episodes(InterruptedChange),
-        Episodes(LeaseRace),
-        Episodes(ShortTerms),
-        Episodes(LaggingNode),
-        Episodes(ContestedElection),
-        Bursts,
-        Episodes(Rotation),
-        Episodes(RelayedCatchUp),
-        Episodes(LateMessage),
-        Episodes(InterruptedChange),
-        Episodes(ForgottenLease),
-        Episodes(RelayedCatchUp),
-        Episodes(ContestedElection),
-        Episodes(LeaseRace),
-        Episodes(ReelectedLeader),
-        Crashes,
-        Episodes(LateMessage),
-        Mutation,
-        Pairs,
-    ]
-};
+/// The strategies with timed faults or none. Bursts are listed twice, because they also try each workload.
+const TIMED: [Strategy; 4] = [
+    Strategy::Bursts,
+    Strategy::Crashes,
+    Strategy::Bursts,
+    Strategy::Contention,
+];
+
+/// The order in which strategies take turns. Of five runs, one is timed, two are composed, and two belong to the other
+/// strategies, which share them equally.
+pub(super) fn rotation() -> Vec<Strategy> {
+    let others = Shape::ALL
+        .map(Strategy::Episodes)
+        .into_iter()
+        .chain([Strategy::Pairs, Strategy::Mutation]);
+    let others = Vec::from_iter(others);
+    let other = |turn: usize| others[turn % others.len()];
+    let round = |round: usize| {
+        [
+            TIMED[round % TIMED.len()],
+            other(2 * round),
+            Strategy::Steps,
+            other(2 * round + 1),
+            Strategy::Steps,
+        ]
+    };
+    (0..TIMED.len() * others.len()).flat_map(round).collect()
+}
 
 impl Strategy {
     pub(super) fn needs_leases(self) -> bool {
@@ -86,6 +69,7 @@ impl Strategy {
             Self::Episodes(Shape::RelayedCatchUp) => "relayed-catch-up",
             Self::Episodes(Shape::InterruptedChange) => "interrupted-change",
             Self::Episodes(Shape::Chain) => "chain",
+            Self::Steps => "steps",
             Self::Bursts => "bursts",
             Self::Mutation => "mutation",
             Self::Crashes => "crashes",
@@ -104,12 +88,12 @@ pub(super) fn turns(wanted: &[String]) -> Result<Vec<Strategy>> {
         let message = "--strategy cannot select crash-points; use --crash-points instead";
         return Err(Failure::Usage(message.to_owned()));
     }
-    let mut all = TURNS.to_vec();
+    let mut all = rotation();
     all.sort_by_key(|it| it.name());
     all.dedup_by_key(|it| it.name());
     let find = |name: &String| names::find("strategy", name, &all, |it| it.name()).copied();
     match wanted.is_empty() {
-        true => Ok(TURNS.to_vec()),
+        true => Ok(rotation()),
         false => wanted.iter().map(find).collect(),
     }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::{EventKind, Schedule, ScheduledFault, Trigger};
 use splitbrain_reports::results::FaultRecord;
 
+use super::episodes::Planned;
 use crate::failure::Result;
 use crate::schedule_file;
 use crate::store::RunFolder;
@@ -34,6 +35,9 @@ pub(super) struct Trial {
     /// Whether its schedule already fits the time scale of the system.
     #[serde(skip)]
     pub(super) is_paced: bool,
+    /// The combinations that its schedule tests.
+    #[serde(skip)]
+    pub(super) planned: Vec<Planned>,
 }
 
 impl Trial {

@@ -235,8 +235,8 @@ impl CrashPoints {
             schedule,
             seed,
             strategy: STRATEGY.to_owned(),
-            is_urgent: false,
             is_paced: true,
+            ..Trial::default()
         };
         // All runs need the same options, or the recorded operations would not recur.
         field.varied.choose_first(&mut trial);

@@ -3,9 +3,11 @@
 //! Each begins with a cluster that serves its clients. Counting messages and syncs then steps through the phases of an election or a
 //! recovery without knowing the protocol. Targets are relative to events and roles, so an episode means the same in every run.
 
+mod composed;
 mod pair;
 mod shapes;
 
+pub(super) use composed::Planned;
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{
@@ -53,6 +55,23 @@ pub(super) enum Shape {
     RelayedCatchUp,
     InterruptedChange,
     Chain,
+}
+
+impl Shape {
+    pub(super) const ALL: [Self; 12] = [
+        Self::Rotation,
+        Self::DeposedLeader,
+        Self::ShortTerms,
+        Self::LaggingNode,
+        Self::ContestedElection,
+        Self::InterruptedChange,
+        Self::LeaseRace,
+        Self::LateMessage,
+        Self::ReelectedLeader,
+        Self::RelayedCatchUp,
+        Self::Chain,
+        Self::ForgottenLease,
+    ];
 }
 
 /// Generates the episodes of one run.

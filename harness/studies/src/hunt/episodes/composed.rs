@@ -1,0 +1,272 @@
+//! The episode of a combination: it provokes a state, injects a fault, and then makes the cluster depend on the target.
+
+use std::ops::Range;
+
+use splitbrain_nemesis::node::NodeSet;
+use splitbrain_nemesis::schedule::{EventKind, FaultKind, FaultVariant, FileOp, Schedule, Trigger};
+
+use super::{
+    BEFORE_SYNC, Episodes, ISOLATE, KILL, OUTAGES, PARTITION, POWER, RESPONSE_MS, SETTLE_MS, aimed, now, nth,
+};
+use crate::hunt::combinations::{Combination, Participant, State};
+use crate::hunt::loads::{MISSED_WRITES, until_writes};
+use crate::workload::Random;
+
+/// The acknowledgements that a node misses before it catches up, and those that a probe waits for.
+const MISSED_ACKS: u64 = 20;
+const PROBE_ACKS: u64 = 12;
+/// How many combinations in a row may need faults that cannot overlap.
+const IMPOSSIBLE_MAX: u32 = 12;
+
+/// The place of an episode in its schedule, by the ids of the faults.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::hunt) struct Planned {
+    pub(in crate::hunt) combination: Combination,
+    /// All its faults.
+    pub(in crate::hunt) faults: Range<usize>,
+    /// The fault of the combination. Those after it are the probe.
+    pub(in crate::hunt) disturbance: usize,
+}
+
+/// A state that is about to begin.
+#[derive(Default)]
+struct Provoked {
+    /// The fault whose target performs the step, unless any node may.
+    performer: Option<usize>,
+    /// The faults that keep other nodes out.
+    out: Vec<usize>,
+}
+
+impl Episodes<'_> {
+    /// As [`generate`](Self::generate), with an episode for each combination.
+    pub(in crate::hunt) fn compose(
+        mut self,
+        mut next: impl FnMut(&mut Random) -> Option<Combination>,
+        load_ms: u64,
+    ) -> Option<(Schedule, u64, Vec<Planned>)> {
+        let (mut planned, mut impossible) = (Vec::new(), 0);
+        while planned.is_empty() || self.script.expected_ms() < load_ms {
+            let (combination, before) = (next(self.random)?, self.script.clone());
+            if let Some(disturbance) = self.combination(combination) {
+                let faults = before.len()..self.script.len();
+                planned.push(Planned {
+                    combination,
+                    faults,
+                    disturbance,
+                });
+                self.script.end_episode();
+                impossible = 0;
+            } else {
+                (self.script, impossible) = (before, impossible + 1);
+                (impossible < IMPOSSIBLE_MAX).then_some(())?;
+            }
+        }
+        let (schedule, load_ms) = self.script.finish();
+        Some((schedule, load_ms, planned))
+    }
+
+    /// Returns the fault of the combination.
+    fn combination(&mut self, combination: Combination) -> Option<usize> {
+        let variants = combination.variants(self.field, self.nodes);
+        let variant = (!variants.is_empty()).then(|| self.random.choose(&variants))?;
+        // If the uninvolved nodes are out, the target is the only node that the quorums before and after the probe share.
+        let is_bare = self.one_in(2);
+        let Provoked { performer, mut out } = self.provoke(combination, is_bare)?;
+        let at = match combination.is_during {
+            true => self.during(combination, performer),
+            false => self.after(combination, performer),
+        };
+        let fault = self.inject(&[variant], at)?;
+        let is_crash = [FaultKind::Kill, FaultKind::Power, FaultKind::TornWrite].contains(&variant.kind());
+        let (target, at) = if combination.participant == Participant::Cluster {
+            self.script.wait(if is_crash {
+                0
+            } else {
+                self.script.times.failover_ms
+            });
+            self.script.heal(Some(fault));
+            (performer, now("any"))
+        } else if is_crash && !self.one_in(4) {
+            out.push(fault);
+            (Some(fault), now("any"))
+        } else {
+            // The others continue without the target, which then returns with an outdated state and late messages.
+            self.heal_all(&std::mem::replace(&mut out, vec![fault]));
+            self.script.wait(SETTLE_MS);
+            (Some(fault), self.served())
+        };
+        self.probe(target, at, &out).map(|()| fault)
+    }
+
+    fn provoke(&mut self, Combination { state, fault, .. }: Combination, is_bare: bool) -> Option<Provoked> {
+        let (mut provoked, served) = (Provoked::default(), self.served());
+        let uninvolved = if is_bare { self.minority() } else { 0 };
+        // Only holds can overlap with a fault of their own type.
+        let mut outages = OUTAGES.to_vec();
+        outages.retain(|it| *it == ISOLATE || it.kind() != fault);
+        match state {
+            State::Replication | State::Change(_) => {
+                provoked.out =
+                    self.remove_several(uninvolved, &outages, served, |_| "healthy follower".to_owned());
+                if let State::Change(change) = state {
+                    let at = self.served();
+                    self.inject(&[change], at)?;
+                }
+            }
+            State::Election => {
+                provoked
+                    .out
+                    .push(self.inject(&outages, aimed(served, self.leader()))?);
+                let others = self.remove_several(uninvolved.saturating_sub(1), &outages, now("any"), |_| {
+                    "others healthy".to_owned()
+                });
+                provoked.out.extend(others);
+                self.script.wait(SETTLE_MS);
+            }
+            State::ColdStart => _ = self.restart(NodeSet::All, served)?,
+            State::Recovery | State::CatchUp | State::Snapshot | State::Rollback => {
+                // A hold would deliver the missed writes as late messages.
+                let (variants, at_leader) = match state {
+                    State::Recovery => (
+                        self.random.choose(&[[KILL, POWER], [POWER, KILL]]),
+                        self.one_in(2),
+                    ),
+                    State::Rollback => ([PARTITION, ISOLATE], true),
+                    _ => (self.random.choose(&[[KILL, PARTITION], [PARTITION, KILL]]), false),
+                };
+                let at = self.served_by(at_leader);
+                let performer = self.inject(&[&variants[..], &OUTAGES].concat(), at)?;
+                let missed = match state {
+                    State::Recovery => now("any"),
+                    State::Snapshot => until_writes(self.field, MISSED_WRITES, self.script.times)?,
+                    _ => nth(MISSED_ACKS, served.event, "healthy"),
+                };
+                self.script
+                    .wait(if state == State::Recovery { 0 } else { SETTLE_MS });
+                // After the crash of a leader, no node is known to be a follower.
+                let target = if state == State::Recovery {
+                    "healthy"
+                } else {
+                    "healthy follower"
+                };
+                provoked.out =
+                    self.remove_several(uninvolved, &outages, missed.clone(), |_| target.to_owned());
+                match provoked.out.is_empty() && state != State::Recovery {
+                    true => self.script.heal_at_next(performer, missed),
+                    false => self.script.heal(Some(performer)),
+                }
+                provoked.performer = Some(performer);
+            }
+        }
+        Some(provoked)
+    }
+
+    /// An event of the step.
+    fn during(&mut self, combination: Combination, performer: Option<usize>) -> Trigger {
+        let on = match (performer, combination.state) {
+            (Some(fault), _) => self.script.selector("previous", fault),
+            (None, State::Replication) => "healthy follower".to_owned(),
+            (None, _) => "healthy".to_owned(),
+        };
+        let event = self.protocol_event();
+        let mut at = match combination.state {
+            State::Election | State::ColdStart => {
+                let count = 1 + self.random.below(4);
+                self.mostly_nth_sync(count, event, &on)
+            }
+            // These replace a snapshot or a log.
+            State::Snapshot if event.is_file() && self.one_in(2) => {
+                let events = [
+                    EventKind::After(FileOp::Rename),
+                    EventKind::Before(FileOp::Unlink),
+                ];
+                nth(1, self.random.choose(&events), &on)
+            }
+            _ => self.any(event, &on),
+        };
+        // What a node sends before its data is durable then arrives.
+        at.hold_ms = (at.event == BEFORE_SYNC && self.one_in(2)).then_some(2 * RESPONSE_MS);
+        match combination.participant {
+            Participant::Peer if at.event.is_message() || on == "healthy" => aimed(at, "peer"),
+            Participant::Peer => aimed(at, &self.source(performer)),
+            Participant::Node | Participant::Cluster => at,
+        }
+    }
+
+    /// The first sign that the step has ended.
+    fn after(&mut self, combination: Combination, performer: Option<usize>) -> Trigger {
+        self.script.wait(SETTLE_MS);
+        let mut at = self.served();
+        let (node, peer) = match (performer, combination.state) {
+            (Some(fault), _) => (self.script.selector("previous", fault), self.source(performer)),
+            (None, State::Replication) => ("healthy follower".to_owned(), self.leader().to_owned()),
+            (None, _) => (self.leader().to_owned(), "healthy follower".to_owned()),
+        };
+        match performer {
+            Some(_) if self.field.system.properties().driver.routes_requests() => {
+                self.script.wait(self.script.times.start_ms)
+            }
+            Some(_) => at.on = Some(node.clone()),
+            None => {}
+        }
+        aimed(
+            at,
+            if combination.participant == Participant::Peer {
+                &peer
+            } else {
+                &node
+            },
+        )
+    }
+
+    /// The node from which the performer of a step receives its data.
+    fn source(&self, performer: Option<usize>) -> String {
+        let others = performer.map_or("any".to_owned(), |fault| self.script.selector("others", fault));
+        format!("{others} {}", self.leader())
+    }
+
+    /// Replaces the nodes that are `out` by others, so that the target of a fault completes the only quorum. If the
+    /// remaining nodes are then replaced too, only the target has the latest writes, and must lead.
+    fn probe(&mut self, target: Option<usize>, mut at: Trigger, out: &[usize]) -> Option<()> {
+        let mut out = out.to_vec();
+        for _ in 0..=self.random.below(2) {
+            let others = |this: &Self| match target {
+                Some(fault) => this.script.selector("others", fault) + " healthy",
+                None => "healthy".to_owned(),
+            };
+            let removed = self.remove_several(self.minority(), &OUTAGES, at, others);
+            (!removed.is_empty()).then_some(())?;
+            self.heal_all(&std::mem::replace(&mut out, removed));
+            self.script.wait(SETTLE_MS);
+            at = nth(PROBE_ACKS, self.served().event, "healthy");
+        }
+        self.script.heal_at(out.first().copied(), at);
+        Some(())
+    }
+
+    /// Removes one node at this event, and the others at once.
+    fn remove_several(
+        &mut self,
+        count: u16,
+        outages: &[FaultVariant],
+        at: Trigger,
+        target: impl Fn(&Self) -> String,
+    ) -> Vec<usize> {
+        let triggers = std::iter::once(at)
+            .chain(std::iter::repeat(now("any")))
+            .take(count.into());
+        triggers
+            .map_while(|at| self.inject(outages, aimed(at, &target(self))))
+            .collect()
+    }
+
+    fn heal_all(&mut self, faults: &[usize]) {
+        for fault in faults {
+            self.script.heal(Some(*fault));
+        }
+    }
+
+    fn minority(&self) -> u16 {
+        (self.nodes - 1) / 2
+    }
+}

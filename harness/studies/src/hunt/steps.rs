@@ -1,0 +1,186 @@
+//! The strategy `steps`: runs whose episodes are drawn from all combinations, and what each of them has shown.
+
+use std::collections::VecDeque;
+
+use splitbrain_nemesis::schedule::{FaultKind, Schedule};
+use splitbrain_reports::results::FaultRecord;
+
+use super::combinations::{Combination, Counts, NODES_MIN, State};
+use super::episodes::{Episodes, Planned};
+use super::field::Field;
+use super::loads::Load;
+use super::pacing::Times;
+use super::trial::Trial;
+use crate::shrink::REST_MS;
+use crate::workload::Random;
+
+pub(super) struct Steps {
+    pub(super) all: Vec<Combination>,
+    /// The counts of this hunt. The corpus has those of all hunts.
+    pub(super) counts: Counts,
+    /// The episodes whose probe was not served, each as a run of its own.
+    unserved: VecDeque<Trial>,
+    /// The combinations that have had such a run.
+    repeated: Vec<Combination>,
+}
+
+impl Steps {
+    pub(super) fn new(field: &Field) -> Self {
+        Self {
+            all: if field.sizes[0] < NODES_MIN {
+                Vec::new()
+            } else {
+                Combination::all(field)
+            },
+            counts: Counts::default(),
+            unserved: VecDeque::new(),
+            repeated: Vec::new(),
+        }
+    }
+
+    /// A run of about `load_ms`. Its episodes share one state, because that decides the load and the cluster.
+    pub(super) fn next(
+        &mut self,
+        (field, times): (&Field, Times),
+        known: &mut Counts,
+        load_ms: u64,
+        random: &mut Random,
+    ) -> Option<Trial> {
+        if !times.has_episodes(field, field.sizes[0]) || field.is_driverless() && !field.sees_messages {
+            return None;
+        }
+        let state = known.draw(field, &self.all, random)?.state;
+        let among = Vec::from_iter(self.all.iter().copied().filter(|it| it.state == state));
+        let kinds = Vec::from_iter(field.kinds.iter().map(|(kind, _)| *kind));
+        let cluster = match state {
+            State::Change(change) if change.kind() == FaultKind::Membership => {
+                (field.sizes[0], field.cluster(&kinds, random).1)
+            }
+            _ => (random.choose(&field.sizes).max(field.sizes[0]), 0),
+        };
+        let draw = |random: &mut Random| {
+            known
+                .draw(field, &among, random)
+                .inspect(|it| known.add_attempt(*it))
+        };
+        let (schedule, load_ms, planned) =
+            Episodes::new(field, &kinds, cluster, times, random).compose(draw, load_ms)?;
+        let load = match state {
+            State::Snapshot => Load::Flood,
+            _ => random.choose(&[Load::Light, Load::Light, Load::HotKeys]),
+        };
+        let workload = field.registers_or_any(random);
+        let mut flags = load.flags(field, workload, &schedule.kinds(), cluster.1, random);
+        let timeout = load.op_timeout(field, times).filter(|_| workload.ops.is_none());
+        flags.extend(timeout.map(|timeout| ("op-timeout".to_owned(), timeout.to_string())));
+        Some(Trial {
+            nodes: cluster.0,
+            observers: cluster.1,
+            load: flags,
+            load_ms,
+            schedule,
+            planned,
+            ..Trial::default()
+        })
+    }
+
+    /// A run that repeats one episode whose probe was not served. The later faults of its first run may have restored the
+    /// service, but here the check of the recovery follows at once.
+    pub(super) fn repetition(&mut self) -> Option<Trial> {
+        self.unserved.pop_front()
+    }
+
+    /// Counts the episodes of a run that has injected these faults.
+    pub(super) fn learn(&mut self, trial: &Trial, faults: &[FaultRecord], known: &mut Counts) {
+        let record = |id: usize| faults.iter().find(|it| it.id as usize == id);
+        let scheduled = &trial.schedule.events;
+        for planned in trial.planned.iter().filter(|it| it.faults.end <= scheduled.len()) {
+            let Planned {
+                combination,
+                disturbance,
+                ..
+            } = *planned;
+            self.counts.add_attempt(combination);
+            let has_effect = record(disturbance).is_some_and(|it| it.proven && it.rejection.is_none());
+            if !has_effect || record(disturbance + 1).is_none() {
+                continue;
+            }
+            self.counts.add_test(combination);
+            known.add_test(combination);
+            let probe = disturbance + 1..planned.faults.end;
+            let wait_ms = scheduled[probe.clone()]
+                .iter()
+                .find_map(|it| Some(it.until.as_ref()?.wait_ms()));
+            let lasted_ms = probe
+                .filter_map(record)
+                .map(|it| it.in_force_ns())
+                .map(|it| it.end.saturating_sub(it.start) / 1_000_000);
+            if lasted_ms.max() >= wait_ms
+                && planned.faults.end < scheduled.len()
+                && !self.repeated.contains(&combination)
+            {
+                self.repeated.push(combination);
+                self.unserved.push_back(alone(trial, planned));
+            }
+        }
+    }
+}
+
+/// The run with only this episode.
+fn alone(trial: &Trial, planned: &Planned) -> Trial {
+    let mut events = trial.schedule.events[planned.faults.clone()].to_vec();
+    let shift_ms = events[0].start_ms.saturating_sub(REST_MS);
+    for (id, fault) in (0..).zip(&mut events) {
+        (fault.id, fault.start_ms, fault.stop_ms) = (id, fault.start_ms - shift_ms, fault.stop_ms - shift_ms);
+    }
+    Trial {
+        load_ms: events.iter().map(|it| it.stop_ms).max().unwrap_or(0) + REST_MS,
+        schedule: Schedule {
+            events,
+            ..Schedule::default()
+        },
+        planned: Vec::new(),
+        ..trial.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_episode_counts_only_with_its_probe_and_is_repeated_alone_if_that_was_not_served() {
+        let field = Field::unrestricted("raft");
+        let (mut steps, mut known) = (Steps::new(&field), Counts::default());
+        let trial = steps
+            .next(
+                (&field, Times::FAST),
+                &mut known,
+                30_000,
+                &mut Random::new(1, "steps"),
+            )
+            .unwrap();
+        let Planned {
+            combination,
+            ref faults,
+            disturbance,
+        } = trial.planned[0];
+        let mut learn = |last: usize, lasted_ms: u64| {
+            let record = |id| FaultRecord {
+                id: id as u32,
+                proven: true,
+                stop_ns: Some(lasted_ms * 1_000_000),
+                ..FaultRecord::default()
+            };
+            steps.learn(&trial, &Vec::from_iter((0..=last).map(record)), &mut known);
+            (
+                known.get(combination).tests,
+                steps.repetition().map(|it| it.schedule.events.len()),
+            )
+        };
+        assert_eq!(learn(disturbance, 10), (0, None));
+        assert_eq!(learn(disturbance + 1, 10), (1, None));
+        assert_eq!(learn(disturbance + 1, 60_000), (2, Some(faults.len())));
+        assert_eq!(learn(disturbance + 1, 60_000), (3, None));
+    }
+}
