@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::throttle::RATE_MIN;
 use super::trial::Trial;
 use crate::calibrate::SLOW_FAILOVER;
 use crate::config::Speed;
@@ -14,8 +15,7 @@ const FIRST_SPEED: u32 = 5;
 const SPEED_MAX: u32 = 20;
 /// The CPUs that one cluster should use. Much of its work is sequential, so it cannot use many more.
 const CPUS_PER_CLUSTER: f64 = 0.7;
-/// Requests per second that a run keeps at least, so that it gathers its evidence in time.
-const RATE_MIN: f64 = 15.0;
+
 /// Fewer keys than this cost little, and were chosen for their contention.
 const KEYS_MIN: f64 = 30.0;
 

@@ -34,6 +34,7 @@ mod simulator;
 mod steps;
 mod strategy;
 mod swarm;
+mod throttle;
 mod trial;
 
 use std::path::{Path, PathBuf};

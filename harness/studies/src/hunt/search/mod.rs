@@ -21,6 +21,7 @@ use super::record::{Found, Record, Seen};
 use super::simulator::{Caught, Simulators};
 use super::strategy::Strategy;
 use super::swarm::Starts;
+use super::throttle::Throttle;
 use super::trial::Trial;
 use crate::executor::capacity::Admission;
 use crate::executor::retention::{results_in, runs_in};
@@ -84,6 +85,7 @@ pub(super) struct Search<'a> {
     field: Field,
     pacing: Pacing,
     governor: Governor,
+    pub(super) throttle: Throttle,
     /// The highest speed of any run.
     pub(super) top_speed: u32,
     corpus: Corpus,
@@ -156,7 +158,7 @@ impl<'a> Search<'a> {
             stalls: Stalls::default(),
             starts: Starts::new(&field.varied),
             started: 0,
-            top_speed: 1,
+            top_speed: 1, throttle: Throttle::default(),
             executor: Executor::new(Some(options.budget.0))?,
             admission: Admission::new(options.jobs, field.system.is_bundled()),
             field,
@@ -354,7 +356,8 @@ impl<'a> Search<'a> {
             self.governor
                 .thin_load(&mut fitted, self.pacing.failover_time().map(|time| time.0));
         }
-        self.top_speed = self.top_speed.max(speed);
+        self.throttle.apply(&mut fitted, &self.field);
+self.top_speed = self.top_speed.max(speed);
         self.started += 1;
         self.first.get_or_insert(trial.seed);
         let store = self.directory.join(TRIED);

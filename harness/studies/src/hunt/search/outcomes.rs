@@ -94,6 +94,7 @@ impl Search<'_> {
         }
         let is_complete = self.record.weigh_evidence(results);
         self.stalls.learn(&fitted, results);
+ self.throttle.learn(&fitted, &self.field, results);
         let (coverage, file_events) = RunFolder::open(&run)
             .map(|run| sights_of(&run))
             .unwrap_or_default();
