@@ -15,6 +15,7 @@ mod corpus;
 mod corruption;
 mod crash_points;
 mod crashes;
+mod effort;
 mod episodes;
 mod field;
 mod findings;
@@ -343,6 +344,9 @@ struct Saved<'a> {
     /// What all runs observed. `findings` was released for `--keep-going`.
     assessment: &'a Assessment,
     top_speed: u32,
+    strategies: &'a effort::Effort,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rate_limit: Option<f64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     omitted: Vec<omitted::Omitted>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
@@ -391,12 +395,12 @@ fn finish(
     stop: Stop,
 ) -> Result<Exit> {
     let record = search.record(subject);
-    let assessment = search.observed.assessment(&record);
+    let assessment = search.assessment(&record);
     let saved = Saved {
         record: &record,
         build,
         assessment: &assessment,
-        top_speed: search.top_speed,
+        top_speed: search.top_speed, strategies: &search.effort, rate_limit: search.throttle.limit,
         omitted: search.omitted(),
         findings: &search.findings,
         swarm: &search.starts,

@@ -10,6 +10,7 @@ use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use super::crash_points::{self, CrashPoint};
+use super::effort::TOO_LITTLE;
 use crate::executor::status::roughly;
 use crate::output::{self, wrap};
 use crate::verdict::evidence::{AT_THE_END, FINAL_READS, SERVED_AT_THE_END, SUITE};
@@ -244,6 +245,9 @@ impl Record {
             }
             (None, None) if assessment.verdict() != RunVerdict::Pass => {
                 paragraphs.push(match assessment.verdict() {
+                    RunVerdict::Unknown if assessment.gaps.iter().any(|gap| gap.name == TOO_LITTLE) => {
+                        format!("? {}: too little was tested", self.subject)
+                    }
                     RunVerdict::Unknown if assessment.findings.is_empty() => {
                         format!("? {}: a run remained undecided", self.subject)
                     }

@@ -7,9 +7,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use splitbrain_reports::assessment::Assessment;
+
 use super::HuntOptions;
 use super::corpus::Corpus;
 use super::crash_points::{self, CrashPoints};
+use super::effort::Effort;
 use super::field::Field;
 use super::findings::Finding;
 use super::generator::Generator;
@@ -122,6 +125,9 @@ pub(super) struct Search<'a> {
     /// The distinct findings, if it does.
     pub(super) findings: Vec<Finding>,
     pub(super) observed: Observed,
+ pub(super) effort: Effort,
+ /// Whether a pass needs runs with faults. The user may have selected only a strategy without them.
+ needs_faults: bool,
     /// The first run that ended without the evidence for a pass.
     pub(super) incomplete: Option<PathBuf>,
     /// Whether the user has been told that runs exceed the budget.
@@ -147,7 +153,8 @@ impl<'a> Search<'a> {
             memory,
         } = plan;
         let selected = turns.iter().filter(|_| !options.strategy.is_empty());
-        let untried = selected.map(|strategy| strategy.name()).collect();
+        let needs_faults = !field.kinds.is_empty() && turns.iter().any(|it| !matches!(it, Strategy::Contention));
+let untried = selected.map(|strategy| strategy.name()).collect();
         Ok(Self {
             directory,
             arguments,
@@ -176,7 +183,7 @@ impl<'a> Search<'a> {
             keeps_going: options.keep_going,
             findings: Vec::new(),
             incomplete: None,
-            observed: Observed::default(),
+            observed: Observed::default(), effort: Effort::default(), needs_faults,
             is_late: false,
             record: Record {
                 splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
@@ -445,6 +452,15 @@ self.top_speed = self.top_speed.max(speed);
             true => Vec::new(),
             false => omitted(&self.field, self.pacing.times()),
         }
+    }
+
+    /// Everything that its runs have observed, and the evidence that is missing.
+    pub(super) fn assessment(&self, record: &Record) -> Assessment {
+        let mut assessment = self.observed.assessment(record);
+        if self.needs_faults && record.found.is_none() && record.missing_evidence().is_none() {
+            assessment.gaps.extend(self.effort.gap(record.seconds));
+        }
+        assessment
     }
 
     /// The results so far.

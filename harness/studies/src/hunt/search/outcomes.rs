@@ -93,7 +93,8 @@ impl Search<'_> {
             *failovers += results.failovers.unwrap_or(0);
         }
         let is_complete = self.record.weigh_evidence(results);
-        self.stalls.learn(&fitted, results);
+        self.effort.add(&trial.strategy, child.duration, results, is_complete);
+self.stalls.learn(&fitted, results);
  self.throttle.learn(&fitted, &self.field, results);
         let (coverage, file_events) = RunFolder::open(&run)
             .map(|run| sights_of(&run))
