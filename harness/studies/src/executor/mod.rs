@@ -38,6 +38,8 @@ pub(crate) struct Executor<T> {
     running: JoinSet<(T, Result<Finished>)>,
     runtime: Runtime,
     interrupts: watch::Receiver<Option<Exit>>,
+    /// The signal for the children: the first that this process receives, or that of [`Self::interrupt`].
+    forwarded: watch::Sender<Option<Exit>>,
     /// Whether the children write to the terminal, and so must stay in its foreground process group.
     pub(crate) shares_terminal: bool,
     begun: Instant,
@@ -54,12 +56,20 @@ impl<T: Send + 'static> Executor<T> {
             .enable_all()
             .build()
             .map_err(failed)?;
-        let interrupts = runtime.block_on(async { interrupt::listen() });
+        let interrupts = runtime.block_on(async { interrupt::listen() }).map_err(failed)?;
+        let forwarded = watch::Sender::new(None);
+        let (mut received, sender) = (interrupts.clone(), forwarded.clone());
+        runtime.spawn(async move {
+            if let Ok(exit) = received.wait_for(Option::is_some).await {
+                sender.send_replace(*exit);
+            }
+        });
         Ok(Self {
             running: JoinSet::new(),
             runtime,
             shares_terminal: false,
-            interrupts: interrupts.map_err(failed)?,
+            interrupts,
+            forwarded,
             begun: Instant::now(),
             budget: budget.unwrap_or(Duration::MAX),
         })
@@ -104,7 +114,7 @@ impl<T: Send + 'static> Executor<T> {
         let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         // If this fails, the other runs are only slower.
         let _ = getpriority_process(None).and_then(|own| setpriority_process(pid, own + priority as i32));
-        let finished = Finished::wait_for(child, self.interrupts.clone());
+        let finished = Finished::wait_for(child, self.forwarded.subscribe());
         self.running.spawn(async { (tag, finished.await) });
         Ok(pid.expect("the child had not been awaited"))
     }
@@ -118,6 +128,11 @@ impl<T: Send + 'static> Executor<T> {
                 .ok()??
                 .expect("waiting for a child does not panic"),
         )
+    }
+
+    /// Makes all children heal their faults and report, as after Ctrl-C.
+    pub(crate) fn interrupt(&self) {
+        self.forwarded.send_replace(Some(Exit::Interrupted));
     }
 
     /// Kills all children. The kernel destroys their clusters with them.

@@ -44,6 +44,13 @@ impl Observed {
         }
     }
 
+    /// Opens the gap of a run whose cluster had not recovered when the budget ended.
+    pub(super) fn add_overdue(&mut self, results: &RunResults, directory: &Path) {
+        let reason = "The budget ended while a run was waiting for its cluster to serve again; repeat it with `splitbrain repro`";
+        self.stalled
+            .insert(results.seed, (directory.to_owned(), reason.to_owned()));
+    }
+
     /// Records that a run has moved.
     pub(super) fn relocate(&mut self, from: &Path, to: &Path) {
         self.all.relocate(from, to);

@@ -7,6 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Assessment;
 
 use super::HuntOptions;
@@ -39,6 +40,11 @@ use crate::output::plural;
 const TRIED: &str = "tried";
 /// About how long a run takes beyond its load. No run starts that would exceed the budget.
 const BEYOND_LOAD: Duration = Duration::from_secs(3);
+/// A run is planned for at most this part of the budget, unless that is shorter than the second time.
+const SHARES: u32 = 4;
+const SHARE_MIN: Duration = Duration::from_secs(30);
+/// The remaining runs are interrupted once the budget is exceeded by this part of it.
+const OVERTIME_SHARES: u32 = 20;
 /// How often the hunt checks whether another run can start.
 const POLL: Duration = Duration::from_millis(50);
 /// How often the progress is printed without a terminal.
@@ -130,7 +136,8 @@ pub(super) struct Search<'a> {
  needs_faults: bool,
     /// The first run that ended without the evidence for a pass.
     pub(super) incomplete: Option<PathBuf>,
-    /// Whether the user has been told that runs exceed the budget.
+    budget: Duration,
+    /// Whether the remaining runs were interrupted, because they exceeded it.
     is_late: bool,
     record: Record,
 }
@@ -184,7 +191,7 @@ let untried = selected.map(|strategy| strategy.name()).collect();
             findings: Vec::new(),
             incomplete: None,
             observed: Observed::default(), effort: Effort::default(), needs_faults,
-            is_late: false,
+            is_late: false, budget: options.budget.0,
             record: Record {
                 splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
                 seed,
@@ -295,16 +302,20 @@ let untried = selected.map(|strategy| strategy.name()).collect();
                 });
                 return Ok(Stop::Found);
             }
+            self.end_on_time();
             self.show_progress();
         }
     }
 
-    fn show_progress(&mut self) {
-        if self.executor.overtime() > BEYOND_LOAD && !std::mem::replace(&mut self.is_late, true) {
-            self.status.print(
-                "note: the budget is spent; waiting for the last runs, which can still find a violation",
-            );
+    /// The first run is never interrupted, so that even a budget that is too short tests something.
+    fn end_on_time(&mut self) {
+        let has_finished_run = self.started > self.executor.running() as u64;
+        if has_finished_run && self.executor.overtime() > self.budget / OVERTIME_SHARES && !std::mem::replace(&mut self.is_late, true) {
+            self.executor.interrupt();
         }
+    }
+
+    fn show_progress(&mut self) {
         let text = format!(
             "{}, {} in parallel; {}; {} distinct behaviors; {} left",
             plural(self.record.runs, "run"),
@@ -347,15 +358,19 @@ let untried = selected.map(|strategy| strategy.name()).collect();
             self.pacing
                 .probe(&self.field, self.record.seed, left + BEYOND_LOAD)
         });
-        let (trial, mut fitted) = match probe.or_else(|| self.crash_point_trial(left)) {
+        let share = match self.record.only_crash_points {
+            true => left,
+            false => left.min(SHARE_MIN.max(self.budget / SHARES).saturating_mul(speed)),
+        };
+        let (trial, mut fitted) = match probe.or_else(|| self.crash_point_trial(share)) {
             Some(trial) => (trial.clone(), trial),
             None if self.record.only_crash_points => return Ok(false),
             None => {
                 let mut trial =
                     self.generator
-                        .next(&self.field, &mut self.corpus, times, left.as_millis() as u64);
+                        .next(&self.field, &mut self.corpus, times, share.as_millis() as u64);
                 self.field.corruptions.apply(&mut trial.schedule);
-                let fitted = self.pacing.fit(&trial, left);
+                let fitted = self.pacing.fit(&trial, share);
                 (trial, fitted)
             }
         };
@@ -448,10 +463,14 @@ self.top_speed = self.top_speed.max(speed);
     }
 
     pub(super) fn omitted(&self) -> Vec<Omitted> {
-        match self.record.only_crash_points || self.only_surveys && self.untried.is_empty() {
-            true => Vec::new(),
-            false => omitted(&self.field, self.pacing.times()),
+        if self.record.only_crash_points || self.only_surveys && self.untried.is_empty() {
+            return Vec::new();
         }
+        let mut all = omitted(&self.field, self.pacing.times());
+        if self.field.has_kind(FaultKind::Power) && !self.effort.0.contains_key(crash_points::STRATEGY) {
+            all.push(Omitted { strategies: crash_points::STRATEGY, enabled_by: "a larger --budget".to_owned() });
+        }
+        all
     }
 
     /// Everything that its runs have observed, and the evidence that is missing.

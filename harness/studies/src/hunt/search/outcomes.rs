@@ -13,6 +13,7 @@ use crate::executor::{Finished, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::hunt::observed::has_worked;
+use crate::hunt::pacing::Times;
 use crate::hunt::record::{Failed, alike};
 use crate::hunt::seen::sights_of;
 use crate::hunt::swarm::with_options;
@@ -23,6 +24,8 @@ use splitbrain_runner::{history::read_nemesis, logs};
 
 /// How many runs with different errors are kept.
 const FAILED_MAX: usize = 5;
+/// A cluster recovers within this many times the duration of an election.
+const RECOVERY_PHASES: u64 = 3;
 
 impl Search<'_> {
     /// Learns from a finished run. Returns whether it is a finding.
@@ -92,10 +95,14 @@ impl Search<'_> {
         if let Some(failovers) = &mut self.record.failovers {
             *failovers += results.failovers.unwrap_or(0);
         }
-        let is_complete = self.record.weigh_evidence(results);
-        self.effort.add(&trial.strategy, child.duration, results, is_complete);
-self.stalls.learn(&fitted, results);
- self.throttle.learn(&fitted, &self.field, results);
+        let is_complete = !results.interrupted && self.record.weigh_evidence(results);
+        if results.interrupted && is_overdue(&fitted, results, self.pacing.times()) {
+            self.observed.add_overdue(results, &run);
+        }
+        self.effort
+            .add(&trial.strategy, child.duration, results, is_complete);
+        self.stalls.learn(&fitted, results);
+        self.throttle.learn(&fitted, &self.field, results);
         let (coverage, file_events) = RunFolder::open(&run)
             .map(|run| sights_of(&run))
             .unwrap_or_default();
@@ -234,6 +241,23 @@ self.stalls.learn(&fitted, results);
     }
 }
 
+/// Whether a run that was interrupted should have recovered by then. Its cluster may have lost its service.
+fn is_overdue(trial: &Trial, results: &RunResults, times: Times) -> bool {
+    let Some(last) = results.faults.iter().max_by_key(|fault| fault.in_force_ns().end) else {
+        return false;
+    };
+    let healed_ms = last.in_force_ns().end / 1_000_000;
+    let ended_ms = (results.first_ok_ms.unwrap_or(0.0) + 1e3 * results.load_seconds) as u64;
+    let planned_ms = trial.load_ms.saturating_sub(
+        trial
+            .schedule
+            .events
+            .get(last.id as usize)
+            .map_or(healed_ms, |it| it.stop_ms),
+    );
+    ended_ms.saturating_sub(healed_ms) > planned_ms + RECOVERY_PHASES * times.phase_ms()
+}
+
 /// Whether most requests timed out, although no fault was ever injected.
 fn is_overloaded(results: &RunResults) -> bool {
     results.faults.is_empty() && results.ops.info > results.ops.ok
@@ -249,7 +273,33 @@ fn error_of(stderr: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{alike, error_of};
+    use splitbrain_reports::results::FaultRecord;
+
+    use super::*;
+
+    #[test]
+    fn an_interrupted_run_is_overdue_long_after_its_last_fault_and_its_planned_end() {
+        let trial = Trial {
+            load_ms: 9_000,
+            ..Trial::default()
+        };
+        let is_overdue = |(healed_s, load_seconds): (u64, f64)| {
+            let fault = FaultRecord {
+                stop_ns: Some(healed_s * 1_000_000_000),
+                ..FaultRecord::default()
+            };
+            let results = RunResults {
+                faults: vec![fault],
+                load_seconds,
+                ..RunResults::default()
+            };
+            is_overdue(&trial, &results, Times::FAST)
+        };
+        assert_eq!(
+            [(2, 10.0), (30, 31.0), (2, 20.0), (30, 40.0)].map(is_overdue),
+            [false, false, true, true]
+        );
+    }
 
     #[test]
     fn a_run_that_ends_with_an_error_is_reported_by_that_error() {
