@@ -12,6 +12,7 @@ use super::pairs::Pairs;
 use super::steps::Steps;
 use super::strategy::Strategy;
 use super::trial::Trial;
+use crate::catalog;
 use crate::workload::{Random, Workload};
 
 /// The least and the greatest duration of the load.
@@ -23,6 +24,9 @@ const LOAD_TO_START: u64 = 10;
 const FIRST_MS: u64 = 5_000;
 /// The least number of failover times in a run of episodes.
 const FAILOVERS: u64 = 8;
+/// The name of the runs with the defaults of `run`, and the failover times that those last.
+const DEFAULT_RUN: &str = "default-run";
+const DEFAULT_FAILOVERS: u64 = 12;
 /// The first runs are short, so that many strategies get an early turn.
 const SHORT_TURNS: usize = 30;
 /// A start of this duration fits into the usual gap between two bursts.
@@ -39,7 +43,7 @@ pub(super) struct Generator {
     /// How many of them had the strategy `crashes`.
     crash_runs: usize,
     pub(super) pairs: Pairs,
- pub(super) steps: Steps,
+    pub(super) steps: Steps,
 }
 
 impl Generator {
@@ -52,7 +56,8 @@ impl Generator {
             turns,
             turn: 0,
             crash_runs: 0,
-            pairs: Pairs::default(), steps: Steps::new(field),
+            pairs: Pairs::default(),
+            steps: Steps::new(field),
         }
     }
 
@@ -68,8 +73,13 @@ impl Generator {
     pub(super) fn next(&mut self, field: &Field, corpus: &mut Corpus, times: Times, left_ms: u64) -> Trial {
         let (mut strategy, load_ms) = (self.turns[self.turn % self.turns.len()], self.next_ms(times));
         self.turn += 1;
-        if matches!(strategy, Strategy::Steps) && let Some(trial) = self.steps.repetition() {
-            return Trial { seed: self.random.below(u64::from(u32::MAX)), ..trial };
+        if matches!(strategy, Strategy::Steps)
+            && let Some(trial) = self.steps.repetition()
+        {
+            return Trial {
+                seed: self.random.below(u64::from(u32::MAX)),
+                ..trial
+            };
         }
         if strategy.needs_leases() {
             if !field.has_leases() {
@@ -82,7 +92,12 @@ impl Generator {
             Strategy::Episodes(shape) => self.episodes(shape, field, times, (load_ms, left_ms)),
             Strategy::Steps => {
                 let load_ms = (2 * load_ms).max(FAILOVERS * times.failover_ms).min(left_ms);
-                (self.steps).next((field, times), &mut corpus.combinations, load_ms, &mut self.random)
+                (self.steps).next(
+                    (field, times),
+                    &mut corpus.combinations,
+                    load_ms,
+                    &mut self.random,
+                )
             }
             Strategy::Mutation => self.mutation(field, corpus),
             Strategy::Crashes => self.crashes(field, times, load_ms),
@@ -113,6 +128,48 @@ impl Generator {
             seed: self.random.below(u64::from(u32::MAX)),
             ..trial
         }
+    }
+
+    /// What `splitbrain run --nemesis partition,kill,pause` does, for at most `most_ms`. `None` if that is too short, or if
+    /// the hunt has none of these faults.
+    pub(super) fn default_run(&mut self, field: &Field, times: Times, most_ms: u64) -> Option<Trial> {
+        let mut kinds = vec![FaultKind::Partition, FaultKind::Kill, FaultKind::Pause];
+        let usual_size = field.system.properties().default_size.voters;
+        let nodes = if field.sizes.contains(&usual_size) {
+            usual_size
+        } else {
+            field.sizes[0]
+        };
+        kinds.retain(|kind| field.has_kind(*kind) && !kind.variants(nodes.into()).is_empty());
+        if kinds.is_empty() || most_ms < LOAD_MS {
+            return None;
+        }
+        let usual = catalog::workload_of(field.system, None).ok().map(|it| it.name);
+        let workload = *field
+            .workloads
+            .iter()
+            .find(|it| Some(it.name) == usual)
+            .or(field.workloads.first())?;
+        let mut load = Load::Default.flags(field, workload, &kinds, 0, &mut self.random);
+        load.push((
+            "nemesis".to_owned(),
+            Vec::from_iter(kinds.iter().map(|kind| kind.name())).join(","),
+        ));
+        Some(Trial {
+            nodes,
+            load,
+            load_ms: LOAD_MAX_MS
+                .max(DEFAULT_FAILOVERS * times.failover_ms)
+                .min(most_ms),
+            seed: self.random.below(u64::from(u32::MAX)),
+            strategy: DEFAULT_RUN.to_owned(),
+            is_paced: true,
+            ..Trial::default()
+        })
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.turn > 0
     }
 
     fn bursts(&mut self, field: &Field, times: Times, load_ms: u64) -> Trial {
@@ -284,7 +341,7 @@ impl Generator {
         let random = &mut self.random;
         let mut trial = corpus.choose(|trial| field.has(trial), random)?;
         trial.planned.clear();
-let has_triggers = trial.has_triggers();
+        let has_triggers = trial.has_triggers();
         for fault in &mut trial.schedule.events {
             if random.below(3) > 0 {
                 continue;
@@ -312,7 +369,7 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::hunt::seen::tests::sight;
-use crate::hunt::strategy::rotation;
+    use crate::hunt::strategy::rotation;
     use crate::options::TestOptions;
 
     /// Checks that `run` accepts each generated run, and returns their strategies.

@@ -31,6 +31,8 @@ const TIMEOUT_MIN_MS: u64 = 80;
 /// A type of load on registers. For other workloads, it only limits the rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Load {
+    /// That of `run`. A closed loop gets a rate, which leaves CPU time for other clusters.
+    Default,
     /// Few keys or many.
     Varied,
     /// Few requests, on few enough keys that a lost write is noticed soon.
@@ -64,6 +66,12 @@ impl Load {
         let (properties, mut flags) = (field.system.properties(), Vec::new());
         let mut set = |flag: &str, value: &dyn ToString| flags.push((flag.to_owned(), value.to_string()));
         set("workload", &workload.name);
+        if self == Self::Default {
+            if usual_rate(field.system, workload, None).is_none() && !field.is_driverless() {
+                set("rate", &RATE.min(properties.rate_max));
+            }
+            return flags;
+        }
         if let Some(mode) = self.read_mode(field, workload, kinds, observers, random) {
             // Quorum reads may renew a lease until the very moment at which the leader is cut off. Not every read mode does.
             let mut others = usable_modes(field, workload, kinds, observers);
@@ -102,7 +110,7 @@ impl Load {
             return flags;
         }
         let keys = match self {
-            Self::Varied => random.choose(&[5, 20, 200, MANY_KEYS]),
+            Self::Default | Self::Varied => random.choose(&[5, 20, 200, MANY_KEYS]),
             Self::Light => random.choose(&[8, 30, 100]),
             Self::HotKeys | Self::Sessions => random.choose(&[1, 1, 1, 3]),
             Self::Leases | Self::IdleLeases => 1,
@@ -118,7 +126,7 @@ impl Load {
         };
         set("rate", &rate);
         let (read, readers, clients) = match self {
-            Self::Varied | Self::Conflicts => return flags,
+            Self::Default | Self::Varied | Self::Conflicts => return flags,
             Self::Light | Self::Sessions => (50, 0, "8n"),
             Self::IdleLeases => (97, 50, "20n"),
             // So few that, while most are blocked, the readers at the old leader send the remaining requests.
@@ -146,7 +154,7 @@ impl Load {
         let of_failover_ms = match self {
             Self::Leases => times.failover_ms / 5,
             Self::Light | Self::HotKeys | Self::IdleLeases | Self::Sessions => times.failover_ms * 3 / 8,
-            Self::Varied | Self::Durability | Self::Flood | Self::Conflicts => return None,
+            Self::Default | Self::Varied | Self::Durability | Self::Flood | Self::Conflicts => return None,
         };
         let latency_ms = match field.system.is_bundled() {
             true => 0,

@@ -113,6 +113,8 @@ pub(super) struct Search<'a> {
     pub(super) starts: Starts,
     /// The number of runs that were started.
     started: u64,
+    /// Which of them, counted from 1, had the defaults of `run`.
+    default_runs: Vec<u64>,
     /// Each run has its trial as it was generated, and as it was fitted to the time scale and the budget.
     executor: Executor<[Trial; 2]>,
     admission: Admission,
@@ -171,7 +173,7 @@ let untried = selected.map(|strategy| strategy.name()).collect();
             untried,
             stalls: Stalls::default(),
             starts: Starts::new(&field.varied),
-            started: 0,
+            started: 0, default_runs: Vec::new(),
             top_speed: 1, throttle: Throttle::default(),
             executor: Executor::new(Some(options.budget.0))?,
             admission: Admission::new(options.jobs, field.system.is_bundled()),
@@ -362,7 +364,7 @@ let untried = selected.map(|strategy| strategy.name()).collect();
             true => left,
             false => left.min(SHARE_MIN.max(self.budget / SHARES).saturating_mul(speed)),
         };
-        let (trial, mut fitted) = match probe.or_else(|| self.crash_point_trial(share)) {
+        let (trial, mut fitted) = match probe.or_else(|| self.default_run(left)).or_else(|| self.crash_point_trial(share)) {
             Some(trial) => (trial.clone(), trial),
             None if self.record.only_crash_points => return Ok(false),
             None => {
@@ -411,6 +413,20 @@ self.top_speed = self.top_speed.max(speed);
         let priority = if yields { Priority::Low } else { Priority::Normal };
         self.executor.start([trial, fitted], command, priority)?;
         Ok(true)
+    }
+
+    /// A run with the defaults of `run`, which finds the most common bugs. It follows the first short run and the measurement
+    /// of a failover. If no other run could start beside it, it is repeated with another seed.
+    fn default_run(&mut self, left: Duration) -> Option<Trial> {
+        let is_due = match self.default_runs[..] {
+            [] => self.generator.has_begun() && !self.pacing.is_probing() && !self.only_surveys,
+            [number] => number == self.started && self.executor.running() == 0,
+            _ => false,
+        };
+        let most_ms = left.as_millis() as u64 / 2;
+        let trial = is_due.then(|| self.generator.default_run(&self.field, self.pacing.times(), most_ms))??;
+        self.default_runs.push(self.started + 1);
+        Some(trial)
     }
 
     /// A run for crash points, if it is their turn. They need the system's time scale, and are not stretched afterwards.
