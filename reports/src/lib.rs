@@ -20,6 +20,8 @@ mod counterexample;
 pub mod event_log;
 mod faults;
 mod format;
+#[doc(hidden)]
+pub mod hunt;
 pub mod messages;
 mod nemesis_event;
 mod page;

@@ -32,6 +32,22 @@ pub(super) struct Finding {
     pub(super) variants: Vec<Identity>,
 }
 
+impl Finding {
+    pub(super) fn title(&self) -> String {
+        let faults = match self.faults.is_empty() {
+            true => "without faults".to_owned(),
+            false => format!("with {}", self.faults.join(", ")),
+        };
+        format!(
+            "{} in the workload {}, {faults}: {}, the first after {:.0} s",
+            self.found.what,
+            self.workload,
+            plural(self.runs, "run"),
+            self.after_seconds
+        )
+    }
+}
+
 /// The summary of a hunt that has these findings.
 pub(super) fn text(record: &Record, findings: &[Finding], width: usize) -> String {
     let count = plural(findings.len() as u64, "finding");
@@ -40,22 +56,10 @@ pub(super) fn text(record: &Record, findings: &[Finding], width: usize) -> Strin
         width,
     ) + "\n";
     for finding in findings {
-        let Found {
-            what, reason, again, ..
-        } = &finding.found;
-        let faults = match finding.faults.is_empty() {
-            true => "without faults".to_owned(),
-            false => format!("with {}", finding.faults.join(", ")),
-        };
-        let title = format!(
-            "{what} in the workload {}, {faults}: {}, the first after {:.0} s",
-            finding.workload,
-            plural(finding.runs, "run"),
-            finding.after_seconds
-        );
+        let Found { reason, again, .. } = &finding.found;
         text += &format!(
             "\n{}\n{}  {again}\n",
-            wrap(&title, width),
+            wrap(&finding.title(), width),
             paragraph(reason, 2, width)
         );
         for run in &finding.other_runs {

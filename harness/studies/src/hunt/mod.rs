@@ -19,6 +19,7 @@ mod effort;
 mod episodes;
 mod field;
 mod findings;
+mod finish;
 mod generator;
 mod governor;
 mod loads;
@@ -28,6 +29,7 @@ mod pacing;
 mod pairs;
 mod promising;
 mod record;
+mod report;
 mod script;
 mod search;
 mod seen;
@@ -44,8 +46,6 @@ use clap::Args;
 pub use crash_points::CrashPoint;
 pub use record::{Failed, Found, Record, Seen};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::assessment::Assessment;
-use splitbrain_reports::build::Build;
 use splitbrain_systems::System;
 
 use self::corpus::Corpus;
@@ -60,15 +60,11 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::options::TestOptions;
 use crate::output;
-use crate::shrink::{ShrinkOptions, shrink};
-use crate::store::{self, RunFolder, new_entry};
-use crate::test_file::Test;
+use crate::store::{self, new_entry};
 use crate::time_scale::TimeScale;
 use crate::units::Span;
 use crate::utc::Utc;
 
-/// The results, in the hunt's directory.
-const RECORD: &str = "hunt.json";
 /// The directory of the corpora, in the store.
 pub(crate) const MEMORY: &str = "corpus";
 
@@ -291,7 +287,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
             search.tidy();
         })?,
     };
-    finish(options, search, subject, build, stop)
+    finish::finish(options, search, subject, build, stop)
 }
 
 /// Rejects faults and budgets that no hunt can have.
@@ -332,155 +328,4 @@ fn plain_name(subject: &str) -> String {
 pub(crate) fn memory(store: &Path, subject: &str) -> PathBuf {
     let file = format!("{}.json", plain_name(subject));
     store.join(MEMORY).join(file)
-}
-
-/// `hunt.json`. Programs construct [`Record`], so later fields are here.
-#[derive(serde::Serialize)]
-struct Saved<'a> {
-    #[serde(flatten)]
-    record: &'a Record,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    build: Option<Build>,
-    /// What all runs observed. `findings` was released for `--keep-going`.
-    assessment: &'a Assessment,
-    top_speed: u32,
-    strategies: &'a effort::Effort,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    rate_limit: Option<f64>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    omitted: Vec<omitted::Omitted>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    findings: &'a [findings::Finding],
-    #[serde(skip_serializing_if = "swarm::Starts::is_empty")]
-    swarm: &'a swarm::Starts,
-}
-
-/// Prints what a hunt without a finding has not tested.
-fn print_gaps(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omitted]) {
-    if let Some(run) = &search.incomplete {
-        output::print(&format!("report  {}\n", run.join("report.html").display()));
-    }
-    let strategies = omitted
-        .iter()
-        .map(|it| format!("Not tried: {}; this needs {}.", it.strategies, it.enabled_by));
-    // Crash points use only the first value of each option.
-    let values = search.starts.untested().filter(|_| !options.crash_points);
-    for text in strategies.chain(values) {
-        output::print(&(output::wrap(&text, output::width()) + "\n"));
-    }
-}
-
-/// The result, followed by everything else that the runs observed.
-fn summary(record: &Record, distinct: &[findings::Finding], assessment: &Assessment, width: usize) -> String {
-    let text = match distinct.is_empty() {
-        true => record.summary(assessment, width),
-        false => findings::text(record, distinct, width),
-    };
-    let found = record.found.iter().chain(distinct.iter().map(|it| &it.found));
-    let mut others = assessment.clone();
-    for found in found {
-        others
-            .findings
-            .retain(|it| it.run != found.run || !found.reason.contains(&it.summary));
-    }
-    text + &output::findings(&others, "", width) + &output::limits(assessment, width)
-}
-
-/// Reports the results, and shrinks the finding.
-fn finish(
-    options: &HuntOptions,
-    search: Search<'_>,
-    subject: String,
-    build: Option<Build>,
-    stop: Stop,
-) -> Result<Exit> {
-    let record = search.record(subject);
-    let assessment = search.assessment(&record);
-    let saved = Saved {
-        record: &record,
-        build,
-        assessment: &assessment,
-        top_speed: search.top_speed, strategies: &search.effort, rate_limit: search.throttle.limit,
-        omitted: search.omitted(),
-        findings: &search.findings,
-        swarm: &search.starts,
-    };
-    let text = serde_json::to_string_pretty(&saved).expect("a record is plain data") + "\n";
-    if let Err(failure) = RunFolder::write(&search.directory().join(RECORD), text.as_bytes()) {
-        output::note(&format!("error: {failure}"));
-    }
-    search.tidy();
-    if let Some(error) = search.invalid_options() {
-        if record.found.is_none() {
-            search.observed.note();
-            return Err(Failure::Usage(error));
-        }
-        output::note(&format!("error: {error}"));
-    }
-    output::print(&match options.json {
-        true => serde_json::to_string(&saved).expect("a record is plain data") + "\n",
-        false => summary(&record, &search.findings, &assessment, output::width()),
-    });
-    if !options.json && record.found.is_none() {
-        print_gaps(options, &search, &saved.omitted);
-    }
-    if saved.top_speed > 1 {
-        let note = format!(
-            "note: runs had speeds of up to {}; their load lasted {:.0} s of the system's time",
-            saved.top_speed, record.load_seconds
-        );
-        output::note(&output::wrap(&note, output::width()));
-    }
-    match stop {
-        Stop::Signal(_) => output::note("interrupted before the budget was used up"),
-        Stop::NoStart if record.runs == 0 => {
-            output::note("stopped, because no cluster served a client; make `splitbrain run` work first");
-        }
-        Stop::NoStart | Stop::Found | Stop::Budget => {}
-    }
-    if assessment.findings.is_empty()
-        && record.found.is_none()
-        && !search.untried.is_empty()
-        && stop == Stop::Budget
-    {
-        return Err(Failure::Usage(format!(
-            "no run tested the strategy {}; fix any error above, raise --budget, or check that --nodes, --nemesis and the system allow it",
-            search.untried.join(" or ")
-        )));
-    }
-    // Its executor may have counted a signal, and would end the process at the next.
-    drop(search);
-    let Some(found) = &record.found else {
-        let signal = if let Stop::Signal(exit) = stop {
-            exit
-        } else {
-            Exit::Pass
-        };
-        return Ok(observed::exit(&assessment).worst(signal));
-    };
-    if !options.whole && !options.json && !options.keep_going {
-        let half = Span::millis(options.budget.as_millis() / 2);
-        let left = Span::millis(
-            options
-                .budget
-                .as_millis()
-                .saturating_sub((record.seconds * 1e3) as u64),
-        );
-        output::note("shrinking it; Ctrl-C keeps the smallest run so far");
-        let minimised = match &found.run {
-            Some(run) => {
-                // A finding that counts only at speed 1 was stored at that speed, whatever the hunt's.
-                let stored = RunFolder::open(run).and_then(|run| Test::read(&run.test_json()));
-                let speed = stored.ok().filter(|_| options.speed != Speed::Auto);
-                let speed = speed.map_or(options.speed, |test| test.speed);
-                shrink(&ShrinkOptions::within(run.clone(), half.max(left), speed)).map(drop)
-            }
-            None => simulator::minimise(&found.again, &options.store),
-        };
-        // What was found stands, whatever becomes of this.
-        if let Err(failure) = minimised {
-            output::note(&format!("error: {failure}"));
-        }
-    }
-    Ok(Exit::Violation)
 }

@@ -33,6 +33,7 @@ fn a_planted_bug_is_found_and_its_run_left_like_any_other() {
     let run = found.run.unwrap();
     for file in [
         "hunt.json",
+        "hunt.html",
         "results.json",
         "history.jsonl",
         "report.html",
@@ -56,6 +57,10 @@ fn a_hunt_that_keeps_going_lists_its_findings() {
         &["1 finding in 1 run", "in the workload log", "splitbrain repro"],
     );
     assert!(workspace.path("store/latest/report.html").is_file());
+    support::assert_contains(
+        &workspace.read("store/latest/hunt.html"),
+        &["in the workload log", "/report.html", "bursts"],
+    );
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::hunt::Grid;
 
 use super::HuntOptions;
 use super::corpus::Corpus;
@@ -22,6 +23,7 @@ use super::observed::Observed;
 use super::omitted::{Omitted, omitted};
 use super::pacing::Pacing;
 use super::record::{Found, Record, Seen};
+use super::report;
 use super::simulator::{Caught, Simulators};
 use super::strategy::Strategy;
 use super::swarm::Starts;
@@ -133,9 +135,9 @@ pub(super) struct Search<'a> {
     /// The distinct findings, if it does.
     pub(super) findings: Vec<Finding>,
     pub(super) observed: Observed,
- pub(super) effort: Effort,
- /// Whether a pass needs runs with faults. The user may have selected only a strategy without them.
- needs_faults: bool,
+    pub(super) effort: Effort,
+    /// Whether a pass needs runs with faults. The user may have selected only a strategy without them.
+    needs_faults: bool,
     /// The first run that ended without the evidence for a pass.
     pub(super) incomplete: Option<PathBuf>,
     budget: Duration,
@@ -162,8 +164,9 @@ impl<'a> Search<'a> {
             memory,
         } = plan;
         let selected = turns.iter().filter(|_| !options.strategy.is_empty());
-        let needs_faults = !field.kinds.is_empty() && turns.iter().any(|it| !matches!(it, Strategy::Contention));
-let untried = selected.map(|strategy| strategy.name()).collect();
+        let needs_faults =
+            !field.kinds.is_empty() && turns.iter().any(|it| !matches!(it, Strategy::Contention));
+        let untried = selected.map(|strategy| strategy.name()).collect();
         Ok(Self {
             directory,
             arguments,
@@ -173,8 +176,10 @@ let untried = selected.map(|strategy| strategy.name()).collect();
             untried,
             stalls: Stalls::default(),
             starts: Starts::new(&field.varied),
-            started: 0, default_runs: Vec::new(),
-            top_speed: 1, throttle: Throttle::default(),
+            started: 0,
+            default_runs: Vec::new(),
+            top_speed: 1,
+            throttle: Throttle::default(),
             executor: Executor::new(Some(options.budget.0))?,
             admission: Admission::new(options.jobs, field.system.is_bundled()),
             field,
@@ -192,8 +197,11 @@ let untried = selected.map(|strategy| strategy.name()).collect();
             keeps_going: options.keep_going,
             findings: Vec::new(),
             incomplete: None,
-            observed: Observed::default(), effort: Effort::default(), needs_faults,
-            is_late: false, budget: options.budget.0,
+            observed: Observed::default(),
+            effort: Effort::default(),
+            needs_faults,
+            is_late: false,
+            budget: options.budget.0,
             record: Record {
                 splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
                 seed,
@@ -312,7 +320,10 @@ let untried = selected.map(|strategy| strategy.name()).collect();
     /// The first run is never interrupted, so that even a budget that is too short tests something.
     fn end_on_time(&mut self) {
         let has_finished_run = self.started > self.executor.running() as u64;
-        if has_finished_run && self.executor.overtime() > self.budget / OVERTIME_SHARES && !std::mem::replace(&mut self.is_late, true) {
+        if has_finished_run
+            && self.executor.overtime() > self.budget / OVERTIME_SHARES
+            && !std::mem::replace(&mut self.is_late, true)
+        {
             self.executor.interrupt();
         }
     }
@@ -364,7 +375,10 @@ let untried = selected.map(|strategy| strategy.name()).collect();
             true => left,
             false => left.min(SHARE_MIN.max(self.budget / SHARES).saturating_mul(speed)),
         };
-        let (trial, mut fitted) = match probe.or_else(|| self.default_run(left)).or_else(|| self.crash_point_trial(share)) {
+        let (trial, mut fitted) = match probe
+            .or_else(|| self.default_run(left))
+            .or_else(|| self.crash_point_trial(share))
+        {
             Some(trial) => (trial.clone(), trial),
             None if self.record.only_crash_points => return Ok(false),
             None => {
@@ -381,7 +395,7 @@ let untried = selected.map(|strategy| strategy.name()).collect();
                 .thin_load(&mut fitted, self.pacing.failover_time().map(|time| time.0));
         }
         self.throttle.apply(&mut fitted, &self.field);
-self.top_speed = self.top_speed.max(speed);
+        self.top_speed = self.top_speed.max(speed);
         self.started += 1;
         self.first.get_or_insert(trial.seed);
         let store = self.directory.join(TRIED);
@@ -424,7 +438,10 @@ self.top_speed = self.top_speed.max(speed);
             _ => false,
         };
         let most_ms = left.as_millis() as u64 / 2;
-        let trial = is_due.then(|| self.generator.default_run(&self.field, self.pacing.times(), most_ms))??;
+        let trial = is_due.then(|| {
+            self.generator
+                .default_run(&self.field, self.pacing.times(), most_ms)
+        })??;
         self.default_runs.push(self.started + 1);
         Some(trial)
     }
@@ -484,7 +501,10 @@ self.top_speed = self.top_speed.max(speed);
         }
         let mut all = omitted(&self.field, self.pacing.times());
         if self.field.has_kind(FaultKind::Power) && !self.effort.0.contains_key(crash_points::STRATEGY) {
-            all.push(Omitted { strategies: crash_points::STRATEGY, enabled_by: "a larger --budget".to_owned() });
+            all.push(Omitted {
+                strategies: crash_points::STRATEGY,
+                enabled_by: "a larger --budget".to_owned(),
+            });
         }
         all
     }
@@ -496,6 +516,18 @@ self.top_speed = self.top_speed.max(speed);
             assessment.gaps.extend(self.effort.gap(record.seconds));
         }
         assessment
+    }
+
+    pub(super) fn grid(&self) -> Grid {
+        let (steps, has_episodes) = (
+            &self.generator.steps,
+            self.pacing.times().has_episodes(&self.field, self.field.sizes[0]),
+        );
+        let is_selected = !self.record.only_crash_points && (!self.only_surveys || !steps.counts.is_empty());
+        match has_episodes && is_selected {
+            true => report::grid(&steps.all, &steps.counts, &self.corpus.combinations),
+            false => Grid::default(),
+        }
     }
 
     /// The results so far.

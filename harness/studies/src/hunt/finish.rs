@@ -1,0 +1,207 @@
+//! The end of a hunt: its files, its summary, and the shrinking of its finding.
+
+use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::build::Build;
+
+use super::record::Record;
+use super::search::{Search, Stop};
+use super::{HuntOptions, effort, findings, observed, omitted, report, simulator, swarm};
+use crate::config::Speed;
+use crate::exit::Exit;
+use crate::failure::{Failure, Result};
+use crate::output;
+use crate::shrink::{ShrinkOptions, shrink};
+use crate::store::RunFolder;
+use crate::test_file::Test;
+use crate::units::Span;
+
+/// The results, in the hunt's directory.
+const RECORD: &str = "hunt.json";
+
+/// `hunt.json`. Programs construct [`Record`], so later fields are here.
+#[derive(serde::Serialize)]
+struct Saved<'a> {
+    #[serde(flatten)]
+    record: &'a Record,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    build: Option<Build>,
+    /// What all runs observed. `findings` was released for `--keep-going`.
+    assessment: &'a Assessment,
+    top_speed: u32,
+    strategies: &'a effort::Effort,
+    combinations: report::Covered,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rate_limit: Option<f64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    omitted: Vec<omitted::Omitted>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    findings: &'a [findings::Finding],
+    #[serde(skip_serializing_if = "swarm::Starts::is_empty")]
+    swarm: &'a swarm::Starts,
+}
+
+/// What the hunt has not tested, in sentences.
+fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omitted]) -> Vec<String> {
+    let strategies = omitted
+        .iter()
+        .map(|it| format!("Not tried: {}; this needs {}.", it.strategies, it.enabled_by));
+    // Crash points use only the first value of each option.
+    let values = search.starts.untested().filter(|_| !options.crash_points);
+    let rate = search.throttle.limit.map(|limit| {
+        format!(
+            "Runs were limited to {limit} requests per second, because most requests failed at a higher rate."
+        )
+    });
+    strategies.chain(values).chain(rate).collect()
+}
+
+/// The assessment without the findings that the hunt presents as its result.
+fn other_findings(record: &Record, distinct: &[findings::Finding], assessment: &Assessment) -> Assessment {
+    let mut others = assessment.clone();
+    for found in record.found.iter().chain(distinct.iter().map(|it| &it.found)) {
+        others
+            .findings
+            .retain(|it| it.run != found.run || !found.reason.contains(&it.summary));
+    }
+    others
+}
+
+/// The result, followed by everything else that the runs observed.
+fn summary(record: &Record, distinct: &[findings::Finding], assessment: &Assessment, width: usize) -> String {
+    let text = match distinct.is_empty() {
+        true => record.summary(assessment, width),
+        false => findings::text(record, distinct, width),
+    };
+    let others = other_findings(record, distinct, assessment);
+    text + &output::findings(&others, "", width) + &output::limits(assessment, width)
+}
+
+/// Writes the files of a hunt, and prints its summary.
+fn publish(
+    options: &HuntOptions,
+    search: &Search<'_>,
+    record: &Record,
+    assessment: &Assessment,
+    build: Option<Build>,
+) -> Result<()> {
+    let (directory, grid) = (search.directory(), search.grid());
+    let saved = Saved {
+        record,
+        build,
+        assessment,
+        combinations: report::Covered::new(&grid),
+        top_speed: search.top_speed,
+        strategies: &search.effort,
+        rate_limit: search.throttle.limit,
+        omitted: search.omitted(),
+        findings: &search.findings,
+        swarm: &search.starts,
+    };
+    let text = serde_json::to_string_pretty(&saved).expect("a record is plain data") + "\n";
+    let omissions = omissions(options, search, &saved.omitted);
+    let others = other_findings(record, &search.findings, assessment);
+    let bugs = report::bugs(directory, record, &search.findings, &others);
+    let limits = omissions.iter().cloned().chain(record.errors()).collect();
+    let page = report::page(record, assessment, &search.effort, (bugs, limits, grid));
+    for (name, content) in [(RECORD, text), (report::PAGE, page)] {
+        if let Err(failure) = RunFolder::write(&directory.join(name), content.as_bytes()) {
+            output::note(&format!("error: {failure}"));
+        }
+    }
+    search.tidy();
+    if let Some(error) = search.invalid_options() {
+        if record.found.is_none() {
+            search.observed.note();
+            return Err(Failure::Usage(error));
+        }
+        output::note(&format!("error: {error}"));
+    }
+    output::print(&match options.json {
+        true => serde_json::to_string(&saved).expect("a record is plain data") + "\n",
+        false => summary(record, &search.findings, assessment, output::width()),
+    });
+    if !options.json && record.found.is_none() {
+        for text in saved.combinations.sentence().iter().chain(&omissions) {
+            output::print(&(output::wrap(text, output::width()) + "\n"));
+        }
+        if let Some(run) = &search.incomplete {
+            output::print(&format!("report  {}\n", run.join("report.html").display()));
+        }
+    }
+    if !options.json {
+        output::print(&format!("hunt    {}\n", directory.join(report::PAGE).display()));
+    }
+    if saved.top_speed > 1 {
+        let note = format!(
+            "note: runs had speeds of up to {}; their load lasted {:.0} s of the system's time",
+            saved.top_speed, record.load_seconds
+        );
+        output::note(&output::wrap(&note, output::width()));
+    }
+    Ok(())
+}
+
+/// Reports the results, and shrinks the finding.
+pub(super) fn finish(
+    options: &HuntOptions,
+    search: Search<'_>,
+    subject: String,
+    build: Option<Build>,
+    stop: Stop,
+) -> Result<Exit> {
+    let record = search.record(subject);
+    let assessment = search.assessment(&record);
+    publish(options, &search, &record, &assessment, build)?;
+    match stop {
+        Stop::Signal(_) => output::note("interrupted before the budget was used up"),
+        Stop::NoStart if record.runs == 0 => {
+            output::note("stopped, because no cluster served a client; make `splitbrain run` work first");
+        }
+        Stop::NoStart | Stop::Found | Stop::Budget => {}
+    }
+    if assessment.findings.is_empty()
+        && record.found.is_none()
+        && !search.untried.is_empty()
+        && stop == Stop::Budget
+    {
+        return Err(Failure::Usage(format!(
+            "no run tested the strategy {}; fix any error above, raise --budget, or check that --nodes, --nemesis and the system allow it",
+            search.untried.join(" or ")
+        )));
+    }
+    // Its executor may have counted a signal, and would end the process at the next.
+    drop(search);
+    let Some(found) = &record.found else {
+        let signal = if let Stop::Signal(exit) = stop {
+            exit
+        } else {
+            Exit::Pass
+        };
+        return Ok(observed::exit(&assessment).worst(signal));
+    };
+    if !options.whole && !options.json && !options.keep_going {
+        let half = Span::millis(options.budget.as_millis() / 2);
+        let left = Span::millis(
+            options
+                .budget
+                .as_millis()
+                .saturating_sub((record.seconds * 1e3) as u64),
+        );
+        output::note("shrinking it; Ctrl-C keeps the smallest run so far");
+        let minimised = match &found.run {
+            Some(run) => {
+                // A finding that counts only at speed 1 was stored at that speed, whatever the hunt's.
+                let stored = RunFolder::open(run).and_then(|run| Test::read(&run.test_json()));
+                let speed = stored.ok().filter(|_| options.speed != Speed::Auto);
+                let speed = speed.map_or(options.speed, |test| test.speed);
+                shrink(&ShrinkOptions::within(run.clone(), half.max(left), speed)).map(drop)
+            }
+            None => simulator::minimise(&found.again, &options.store),
+        };
+        // What was found stands, whatever becomes of this.
+        if let Err(failure) = minimised {
+            output::note(&format!("error: {failure}"));
+        }
+    }
+    Ok(Exit::Violation)
+}

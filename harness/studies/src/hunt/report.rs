@@ -1,0 +1,163 @@
+//! What a hunt has covered, for its page and for the terminal.
+
+use std::path::Path;
+
+use serde::Serialize;
+use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::hunt::{Bug, Cell, Grid, Hunt, Strategy};
+use splitbrain_reports::results::RunVerdict;
+
+use super::combinations::{Combination, Counts};
+use super::effort::Effort;
+use super::findings::Finding;
+use super::record::{Found, Record};
+
+/// The page, in the hunt's directory.
+pub(super) const PAGE: &str = "hunt.html";
+
+/// The combinations of a hunt, in `hunt.json`.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(super) struct Covered {
+    possible: u64,
+    tested: u64,
+    /// By this hunt or an earlier one.
+    ever_tested: u64,
+    /// The states in which this hunt tested none.
+    unreached: Vec<String>,
+}
+
+impl Covered {
+    pub(super) fn new(grid: &Grid) -> Self {
+        let mut covered = Self::default();
+        for (state, cells) in &grid.rows {
+            let before = covered.tested;
+            for cell in cells {
+                covered.possible += cell.possible;
+                covered.tested += cell.tested;
+                covered.ever_tested += cell.ever_tested;
+            }
+            covered
+                .unreached
+                .extend((covered.tested == before).then(|| state.clone()));
+        }
+        covered
+    }
+
+    pub(super) fn sentence(&self) -> Option<String> {
+        let Self {
+            possible,
+            tested,
+            ever_tested,
+            unreached,
+        } = self;
+        let earlier = match ever_tested > tested {
+            true => format!(" ({ever_tested} with earlier hunts)"),
+            false => String::new(),
+        };
+        let unreached = match unreached.is_empty() || *tested == 0 {
+            true => String::new(),
+            false => format!(" Not reached: {}.", unreached.join(", ")),
+        };
+        (*possible > 0).then(|| {
+            format!("Tested {tested} of {possible} combinations of a state and a fault{earlier}.{unreached}")
+        })
+    }
+}
+
+/// `own` has the counts of this hunt, and `known` those of all hunts.
+pub(super) fn grid(all: &[Combination], own: &Counts, known: &Counts) -> Grid {
+    let (mut states, mut faults) = (Vec::new(), Vec::new());
+    for combination in all {
+        states.extend((!states.contains(&combination.state)).then_some(combination.state));
+        faults.extend((!faults.contains(&combination.fault)).then_some(combination.fault));
+    }
+    let cell = |state, fault| {
+        let mut cell = Cell::default();
+        for combination in all.iter().filter(|it| it.state == state && it.fault == fault) {
+            let count = own.get(*combination);
+            cell.possible += 1;
+            cell.attempted += u64::from(count.attempts > 0);
+            cell.tested += u64::from(count.tests > 0);
+            cell.ever_tested += u64::from(known.get(*combination).tests > 0);
+        }
+        cell
+    };
+    let rows = states.iter().map(|state| {
+        (
+            state.to_string(),
+            faults.iter().map(|fault| cell(*state, *fault)).collect(),
+        )
+    });
+    Grid {
+        rows: rows.collect(),
+        faults: faults.iter().map(ToString::to_string).collect(),
+    }
+}
+
+/// The report of a run, relative to the hunt's directory. A run is in or beside that directory.
+fn link(directory: &Path, run: &Path) -> Option<String> {
+    let relative = Path::new("..").join(run.strip_prefix(directory.parent()?).ok()?);
+    Some(relative.join("report.html").to_str()?.to_owned())
+}
+
+/// The distinct bugs, and then the other findings of the runs.
+pub(super) fn bugs(directory: &Path, record: &Record, distinct: &[Finding], others: &Assessment) -> Vec<Bug> {
+    let bug = |found: &Found, title: String| Bug {
+        title,
+        reason: found.reason.clone(),
+        report: found.run.as_deref().and_then(|run| link(directory, run)),
+        command: found.again.clone(),
+    };
+    let first = record
+        .found
+        .iter()
+        .filter(|_| distinct.is_empty())
+        .map(|found| bug(found, found.what.clone()));
+    let others = others.findings.iter().map(|finding| Bug {
+        title: if finding.confirmed {
+            "Further finding"
+        } else {
+            "Unconfirmed finding"
+        }
+        .to_owned(),
+        reason: finding.sentence(),
+        report: finding.run.as_deref().and_then(|run| link(directory, run)),
+        command: String::new(),
+    });
+    first
+        .chain(distinct.iter().map(|it| bug(&it.found, it.title())))
+        .chain(others)
+        .collect()
+}
+
+pub(super) fn page(
+    record: &Record,
+    assessment: &Assessment,
+    effort: &Effort,
+    (bugs, omissions, grid): (Vec<Bug>, Vec<String>, Grid),
+) -> String {
+    let mut strategies = Vec::from_iter(effort.0.iter().map(|(name, spent)| Strategy {
+        name: name.clone(),
+        runs: spent.runs,
+        effective_runs: spent.effective_runs,
+        faults: spent.faults,
+        seconds: spent.seconds,
+    }));
+    strategies.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
+    let hunt = Hunt {
+        subject: &record.subject,
+        seed: record.seed,
+        // Unlike a run, a hunt counts a crash as a violation.
+        verdict: match assessment.verdict() {
+            verdict @ (RunVerdict::Pass | RunVerdict::Unknown) if record.found.is_none() => verdict,
+            _ => RunVerdict::Violation,
+        },
+        tried: record.tried(),
+        assessment,
+        bugs,
+        omissions,
+        grid,
+        strategies,
+    };
+    hunt.page()
+}

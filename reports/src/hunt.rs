@@ -1,0 +1,102 @@
+//! The report of a hunt: its bugs, the combinations that it tested, and where its time went.
+
+use askama::Template;
+
+use crate::assessment::Assessment;
+use crate::assets;
+use crate::format::{count, duration_ms};
+use crate::page::{Badge, href, verdict_badge};
+use crate::results::RunVerdict;
+
+/// A hunt that has ended.
+pub struct Hunt<'a> {
+    pub subject: &'a str,
+    pub seed: u64,
+    pub verdict: RunVerdict,
+    /// The numbers of runs, faults and operations, as a phrase.
+    pub tried: String,
+    pub assessment: &'a Assessment,
+    pub bugs: Vec<Bug>,
+    /// What was not tested, in sentences.
+    pub omissions: Vec<String>,
+    pub grid: Grid,
+    pub strategies: Vec<Strategy>,
+}
+
+pub struct Bug {
+    pub title: String,
+    pub reason: String,
+    /// The path of its run's report, relative to the hunt's.
+    pub report: Option<String>,
+    pub command: String,
+}
+
+/// The combinations, by state and fault.
+#[derive(Default)]
+pub struct Grid {
+    pub faults: Vec<String>,
+    /// Each state, with a cell for each fault.
+    pub rows: Vec<(String, Vec<Cell>)>,
+}
+
+/// Numbers of combinations.
+#[derive(Clone, Copy, Default)]
+pub struct Cell {
+    pub possible: u64,
+    pub attempted: u64,
+    pub tested: u64,
+    /// Those that this hunt or an earlier one has tested.
+    pub ever_tested: u64,
+}
+
+pub struct Strategy {
+    pub name: String,
+    pub runs: u64,
+    pub effective_runs: u64,
+    pub faults: u64,
+    pub seconds: f64,
+}
+
+impl Cell {
+    fn class(self) -> &'static str {
+        match (self.tested, self.attempted) {
+            (0, 0) => "untested",
+            (0, _) => "allowed",
+            _ => "held",
+        }
+    }
+}
+
+#[derive(Template)]
+#[template(path = "hunt.html")]
+struct Page<'a> {
+    policy: String,
+    styles: &'static [&'static str],
+    scripts: &'static [&'static str],
+    hunt: &'a Hunt<'a>,
+    verdict: Badge,
+}
+
+impl Page<'_> {
+    /// The time of a strategy's runs, and its share of all.
+    fn time(&self, strategy: &Strategy) -> (String, String) {
+        let total: f64 = self.hunt.strategies.iter().map(|it| it.seconds).sum();
+        let share = 100.0 * strategy.seconds / total.max(f64::MIN_POSITIVE);
+        (duration_ms(1e3 * strategy.seconds), format!("{share:.0}"))
+    }
+}
+
+impl Hunt<'_> {
+    /// The page, which needs no other file.
+    #[must_use]
+    pub fn page(&self) -> String {
+        let page = Page {
+            policy: assets::policy(&[], &assets::COMPARISON_STYLES),
+            styles: &assets::COMPARISON_STYLES,
+            scripts: &[],
+            hunt: self,
+            verdict: verdict_badge(self.verdict),
+        };
+        page.render().expect("rendering into a String cannot fail")
+    }
+}
