@@ -188,12 +188,16 @@ impl Finished<'_> {
         // Whether a deposed leader serves a read before it steps down depends on a race.
         let may_serve =
             cell.refused && matches!(self.scenario, Scenario::IdleLeader | Scenario::PausedLeader);
+        let lacks_bytes = cell.overloaded && cell.costs.iter().any(|it| it.bytes.is_none());
         Observation {
             cell,
             held: (!is_assumption_broken).then_some(held),
             is_unexcused,
             // An anomaly replaces neither a measurement nor the evidence of its run.
-            is_missed: !is_tested && self.scenario.is_measurement() || self.is_starved() || may_serve,
+            is_missed: !is_tested && self.scenario.is_measurement()
+                || self.is_starved()
+                || may_serve
+                || lacks_bytes,
         }
     }
 

@@ -78,7 +78,11 @@ impl Column {
                 if rank(known) < rank(&new) {
                     std::mem::swap(known, &mut new);
                 }
-                if known.is_missed && !new.is_missed && new.cell.outcome != Outcome::NotTested {
+                let has_round_trips = |it: &Observation| {
+                    !it.cell.costs.is_empty() && it.cell.costs.iter().all(|it| it.round_trips.is_some())
+                };
+                let is_better = !new.is_missed || has_round_trips(&new) && !has_round_trips(known);
+                if known.is_missed && is_better && new.cell.outcome != Outcome::NotTested {
                     (known.cell.costs, known.cell.isolations) = (new.cell.costs, new.cell.isolations);
                     known.cell.overloaded = new.cell.overloaded;
                 }
@@ -91,12 +95,12 @@ impl Column {
         }
     }
 
-    /// Whether another run may test a read mode of the group that is not tested yet.
-    pub(super) fn needs_repetition(&self, job: &Job<'_>) -> bool {
+    /// The read modes of a job that another run may test.
+    pub(super) fn missed(&self, job: &Job<'_>) -> Group {
         let label = &job.subject.entrant.label();
-        job.group
-            .iter()
-            .any(|mode| self.observation(label, mode.name).is_some_and(|it| it.is_missed))
+        let mut modes = job.group.clone();
+        modes.retain(|mode| self.observation(label, mode.name).is_some_and(|it| it.is_missed));
+        modes
     }
 
     pub(super) fn add(

@@ -32,6 +32,8 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::ComparisonFolder;
 
+/// The directory of the schedules, in that of the comparison.
+const SCHEDULES: &str = "scenarios";
 /// The most clusters that run at a time.
 const JOBS_MAX: usize = 8;
 /// How often a scenario is run at most, until its condition has arisen for every read mode.
@@ -149,7 +151,20 @@ impl Selection {
                         None => column.skip(&label, &job.group, "the comparison was interrupted"),
                     }
                 }
-                pending.retain(|job| columns[job.column].needs_repetition(job));
+                pending.retain(|job| !columns[job.column].missed(job).is_empty());
+                // Read modes are measured one after the other, so a repetition of fewer is shorter.
+                for job in pending
+                    .iter_mut()
+                    .filter(|job| columns[job.column].scenario == Scenario::ReadCost)
+                {
+                    job.group = columns[job.column].missed(job);
+                    job.run = job.subject.run(
+                        Scenario::ReadCost,
+                        &job.group,
+                        &directory.path().join(SCHEDULES),
+                        self.has_fuse,
+                    )?;
+                }
             }
         }
         Ok(columns)
@@ -162,7 +177,7 @@ impl Selection {
         directory: &ComparisonFolder,
         columns: &mut [Column],
     ) -> Result<Vec<Job<'a>>> {
-        let schedules = directory.path().join("scenarios");
+        let schedules = directory.path().join(SCHEDULES);
         fs::create_dir_all(&schedules).map_err(|error| Failure::not_writable(&schedules, &error))?;
         let mut runs = Vec::new();
         for (position, (scenario, missing)) in self.scenarios.iter().enumerate() {
