@@ -105,12 +105,13 @@ impl Selection {
         assessments: &mut Assessments,
     ) -> Result<Vec<Column>> {
         let mut columns = Vec::from_iter(self.scenarios.iter().map(|(it, _)| Column::new(*it)));
-        // Measurements must not compete with the faster runs for the CPU, and real servers need more of it.
+        // A measurement must not compete with runs of a higher load for the CPU, and real servers need more of it.
         let mut batches = BTreeMap::<_, Vec<Job<'_>>>::new();
         for subject in subjects.iter().filter(|_| !self.scenarios.is_empty()) {
             for job in self.plan(subject, directory, &mut columns)? {
+                let scenario = columns[job.column].scenario;
                 let key = (
-                    !columns[job.column].scenario.is_measurement(),
+                    (scenario != Scenario::ReadCost, !scenario.is_measurement()),
                     concurrency(subject),
                 );
                 batches.entry(key).or_default().push(job);

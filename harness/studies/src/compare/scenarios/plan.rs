@@ -47,6 +47,8 @@ const GAP_MIN: Duration = Duration::from_millis(500);
 /// The long partition lasts this many failover times, so that its last third is a steady state.
 const PARTITION_FAILOVERS: u32 = 3;
 const PARTITION_MIN: Duration = Duration::from_secs(6);
+/// One run measures its read modes in turn, so several runs finish sooner.
+const COST_MODES_MAX: usize = 3;
 /// The load before the cost of reads is measured.
 const WARM_UP: Span = Span::seconds(1);
 
@@ -74,6 +76,7 @@ impl Subject<'_> {
             let fits = |group: &&mut Group| match scenario {
                 // The reads of another mode may go through the log, and the leader would not be idle.
                 Scenario::IdleLeader => false,
+                Scenario::ReadCost if group.len() == COST_MODES_MAX => false,
                 Scenario::StalledClock
                     if self.breaks_assumption(scenario, group[0])
                         != self.breaks_assumption(scenario, mode) =>
