@@ -44,6 +44,8 @@ pub(super) struct Field {
     pub(super) syncs: Option<bool>,
     /// The file operations that only an election causes, once a run has recorded them.
     pub(super) election_steps: Vec<Trigger>,
+    /// The highest rate, once a run has overloaded the system.
+    pub(super) rate_limit: Option<f64>,
 }
 
 /// What the user has narrowed down.
@@ -126,6 +128,7 @@ impl Field {
             sees_messages: is_possible(FaultKind::Hold, system, &probe),
             syncs: None,
             election_steps: Vec::new(),
+            rate_limit: None,
             sees_files: is_possible(FaultKind::Power, system, &probe),
             sizes: wanted.nodes.map_or(sizes, |nodes| vec![nodes]),
         })
@@ -320,6 +323,7 @@ impl Field {
             sees_messages: true,
             syncs: None,
             election_steps: Vec::new(),
+            rate_limit: None,
             sees_files: true,
         }
     }

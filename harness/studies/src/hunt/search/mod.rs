@@ -394,7 +394,10 @@ impl<'a> Search<'a> {
             self.governor
                 .thin_load(&mut fitted, self.pacing.failover_time().map(|time| time.0));
         }
-        self.throttle.apply(&mut fitted, &self.field);
+        // A lower rate could hide what made the first run stall.
+        if !self.stalls.is_exclusive() {
+            self.throttle.apply(&mut fitted, &self.field);
+        }
         self.top_speed = self.top_speed.max(speed);
         self.started += 1;
         self.first.get_or_insert(trial.seed);

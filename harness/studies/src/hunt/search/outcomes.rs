@@ -102,7 +102,10 @@ impl Search<'_> {
         self.effort
             .add(&trial.strategy, child.duration, results, is_complete);
         self.stalls.learn(&fitted, results);
-        self.throttle.learn(&fitted, &self.field, results);
+        if !results.interrupted {
+            self.throttle.learn(&fitted, &self.field, results);
+            self.field.rate_limit = self.throttle.limit;
+        }
         let (coverage, file_events) = RunFolder::open(&run)
             .map(|run| sights_of(&run))
             .unwrap_or_default();
