@@ -136,11 +136,15 @@ pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
     }
     let record: hunt::Record = parse_json(&output.stdout)?;
     let Observed { assessment } = parse_json(&output.stdout)?;
+    let signals = [Exit::Interrupted, Exit::Terminated].map(|exit| Some(i32::from(exit.code())));
+    let was_cut_short = signals.contains(&output.status.code());
     let found = record
         .found
         .as_ref()
         .and_then(|found| results_in(found.run.as_deref()?));
     if let Some(mut results) = found {
+        // A hunt interrupts its last runs itself when its budget ends.
+        results.interrupted &= was_cut_short;
         // Every finding of a hunt names its run.
         results.assessment.absorb(&assessment, Path::new(""));
         let errors = record
@@ -150,8 +154,7 @@ pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
         results.assessment.errors.extend(errors);
         return Some(results);
     }
-    let signals = [Exit::Interrupted, Exit::Terminated].map(|exit| Some(i32::from(exit.code())));
-    let was_cut_short = signals.contains(&output.status.code());
+
     let (tried, missing) = (record.tried(), record.missing_evidence());
     let (verdict, reason) = match (&record.found, record.failed.first()) {
         (Some(found), _) => (RunVerdict::Violation, found.reason.clone()),

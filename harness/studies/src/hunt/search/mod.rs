@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::assessment::{Assessment, Limit};
 use splitbrain_reports::hunt::Grid;
 
 use super::HuntOptions;
@@ -143,6 +143,7 @@ pub(super) struct Search<'a> {
     budget: Duration,
     /// Whether the remaining runs were interrupted, because they exceeded it.
     is_late: bool,
+    interrupted_runs: u64,
     record: Record,
 }
 
@@ -201,6 +202,7 @@ impl<'a> Search<'a> {
             effort: Effort::default(),
             needs_faults,
             is_late: false,
+            interrupted_runs: 0,
             budget: options.budget.0,
             record: Record {
                 splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
@@ -317,15 +319,22 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The first run is never interrupted, so that even a budget that is too short tests something.
+    /// Interrupts the runs that exceed the budget. One run must finish first, so that even a short budget tests something.
     fn end_on_time(&mut self) {
         let has_finished_run = self.started > self.executor.running() as u64;
-        if has_finished_run
-            && self.executor.overtime() > self.budget / OVERTIME_SHARES
-            && !std::mem::replace(&mut self.is_late, true)
-        {
+        let is_due = has_finished_run && self.executor.overtime() > self.budget / OVERTIME_SHARES;
+        if is_due && !self.is_late && !self.is_confirming() {
+            self.is_late = true;
             self.executor.interrupt();
         }
+    }
+
+    /// Whether a run in progress has stored a finding, which it is repeating at speed 1.
+    fn is_confirming(&self) -> bool {
+        let mut runs = runs_in(&self.directory.join(TRIED));
+        runs.retain(|run| self.observed.runs().all(|known| known != run));
+        let mut results = runs.iter().filter_map(|run| results_in(run));
+        results.any(|it| it.assessment.findings.iter().any(|finding| !finding.confirmed))
     }
 
     fn show_progress(&mut self) {
@@ -503,7 +512,11 @@ impl<'a> Search<'a> {
             return Vec::new();
         }
         let mut all = omitted(&self.field, self.pacing.times());
-        if self.field.has_kind(FaultKind::Power) && !self.effort.0.contains_key(crash_points::STRATEGY) {
+        let has_ended_early = self.record.found.is_some() || self.executor.interrupted().is_some();
+        if self.field.has_kind(FaultKind::Power)
+            && !has_ended_early
+            && !self.effort.0.contains_key(crash_points::STRATEGY)
+        {
             all.push(Omitted {
                 strategies: crash_points::STRATEGY,
                 enabled_by: "a larger --budget".to_owned(),
@@ -517,6 +530,29 @@ impl<'a> Search<'a> {
         let mut assessment = self.observed.assessment(record);
         if self.needs_faults && record.found.is_none() && record.missing_evidence().is_none() {
             assessment.gaps.extend(self.effort.gap(record.seconds));
+        }
+        let unfinished = [
+            (
+                "interrupted-runs",
+                self.interrupted_runs,
+                "the end of the budget interrupted",
+                "run",
+                "before the final reads",
+            ),
+            (
+                "unserved-probes",
+                self.generator.steps.waiting() as u64,
+                "no time was left to repeat",
+                "episode",
+                "whose probe was not served",
+            ),
+        ];
+        for (name, count, before, noun, after) in unfinished
+            .into_iter()
+            .filter(|it| it.1 > 0 && record.found.is_none())
+        {
+            let detail = format!("{before} {} {after}", plural(count, noun));
+            assessment.limits.push(Limit::of_run(name, detail, None));
         }
         assessment
     }

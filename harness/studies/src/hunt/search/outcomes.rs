@@ -96,6 +96,7 @@ impl Search<'_> {
             *failovers += results.failovers.unwrap_or(0);
         }
         let is_complete = !results.interrupted && self.record.weigh_evidence(results);
+        self.interrupted_runs += u64::from(results.interrupted);
         if results.interrupted && is_overdue(&fitted, results, self.pacing.times()) {
             self.observed.add_overdue(results, &run);
         }
@@ -144,7 +145,14 @@ impl Search<'_> {
                 self.corpus.seen.add(point);
             }
         }
-        Ok(self.settle(stored, trial, child.was_interrupted, is_complete))
+        // The end of the budget does not cause an error or a finding, and must not hide one.
+        let has_failed = results.verdict == RunVerdict::HarnessError && has_worked(results);
+        Ok(self.settle(
+            stored,
+            trial,
+            child.was_interrupted && !(self.is_late && has_failed),
+            is_complete,
+        ))
     }
 
     /// Keeps or removes a run. Returns whether it ends the hunt.
@@ -246,18 +254,13 @@ impl Search<'_> {
 
 /// Whether a run that was interrupted should have recovered by then. Its cluster may have lost its service.
 fn is_overdue(trial: &Trial, results: &RunResults, times: Times) -> bool {
-    let Some(last) = results.faults.iter().max_by_key(|fault| fault.in_force_ns().end) else {
-        return false;
-    };
-    let healed_ms = last.in_force_ns().end / 1_000_000;
+    let last = results.faults.iter().max_by_key(|fault| fault.in_force_ns().end);
+    let healed_ms = last.map_or(0, |fault| fault.in_force_ns().end / 1_000_000);
+    let scheduled = last.and_then(|fault| trial.schedule.events.get(fault.id as usize));
+    let planned_ms = trial
+        .load_ms
+        .saturating_sub(scheduled.map_or(healed_ms, |it| it.stop_ms));
     let ended_ms = (results.first_ok_ms.unwrap_or(0.0) + 1e3 * results.load_seconds) as u64;
-    let planned_ms = trial.load_ms.saturating_sub(
-        trial
-            .schedule
-            .events
-            .get(last.id as usize)
-            .map_or(healed_ms, |it| it.stop_ms),
-    );
     ended_ms.saturating_sub(healed_ms) > planned_ms + RECOVERY_PHASES * times.phase_ms()
 }
 
@@ -302,6 +305,11 @@ mod tests {
             [(2, 10.0), (30, 31.0), (2, 20.0), (30, 40.0)].map(is_overdue),
             [false, false, true, true]
         );
+        let without_faults = RunResults {
+            load_seconds: 20.0,
+            ..RunResults::default()
+        };
+        assert!(super::is_overdue(&trial, &without_faults, Times::FAST));
     }
 
     #[test]
