@@ -8,15 +8,15 @@ use splitbrain_reports::assessment::Gap;
 use splitbrain_reports::results::RunResults;
 
 /// The name of the gap of a hunt that tested too little.
-pub(super) const TOO_LITTLE: &str = "faults-tested";
-/// A hunt passes only if the effective runs together lasted this share of its time.
+pub(super) const FAULTS_TESTED: &str = "faults-tested";
+/// A hunt passes only if the effective runs together lasted this share of its time, and of that of all runs.
 const EFFECTIVE_MIN: f64 = 0.25;
 /// A run in which fewer requests succeeded was overloaded.
 const SUCCESSES_MIN: f64 = 0.1;
 
 /// The runs of one strategy.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(super) struct Spent {
+pub(super) struct Totals {
     pub(super) runs: u64,
     /// Those that were complete, served their clients, and had a fault that took effect.
     pub(super) effective_runs: u64,
@@ -28,7 +28,7 @@ pub(super) struct Spent {
 
 /// By strategy.
 #[derive(Default, Serialize)]
-pub(super) struct Effort(pub(super) BTreeMap<String, Spent>);
+pub(super) struct Effort(pub(super) BTreeMap<String, Totals>);
 
 impl Effort {
     pub(super) fn add(
@@ -38,25 +38,26 @@ impl Effort {
         results: &RunResults,
         is_complete: bool,
     ) {
-        let spent = self.0.entry(strategy.to_owned()).or_default();
-        spent.runs += 1;
-        spent.faults += results.faults.len() as u64;
-        spent.seconds += duration.as_secs_f64();
+        let totals = self.0.entry(strategy.to_owned()).or_default();
+        totals.runs += 1;
+        totals.faults += results.faults.len() as u64;
+        totals.seconds += duration.as_secs_f64();
         let has_served = results.availability.is_none_or(|share| share >= SUCCESSES_MIN);
         if is_complete && has_served && results.faults.iter().any(|fault| fault.proven) {
-            spent.effective_runs += 1;
-            spent.effective_seconds += duration.as_secs_f64();
+            totals.effective_runs += 1;
+            totals.effective_seconds += duration.as_secs_f64();
         }
     }
 
     /// The gap of a hunt of this many seconds, if it has tested almost nothing.
     pub(super) fn gap(&self, seconds: f64) -> Option<Gap> {
         let effective: f64 = self.0.values().map(|it| it.effective_seconds).sum();
+        let seconds = seconds.max(self.0.values().map(|it| it.seconds).sum());
         let fix = "raise --budget, lower `rate` in the system file, or fix what `splitbrain run` reports";
         let detail = format!(
             "Runs that injected a fault, served their clients and were complete took only {effective:.0} of {seconds:.0} s; {fix}."
         );
-        (effective < EFFECTIVE_MIN * seconds).then(|| Gap::new(TOO_LITTLE, detail, Some(fix.to_owned())))
+        (effective < EFFECTIVE_MIN * seconds).then(|| Gap::new(FAULTS_TESTED, detail, Some(fix.to_owned())))
     }
 }
 

@@ -10,7 +10,7 @@ use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use super::crash_points::{self, CrashPoint};
-use super::effort::TOO_LITTLE;
+use super::effort::FAULTS_TESTED;
 use crate::executor::status::roughly;
 use crate::output::{self, wrap};
 use crate::verdict::evidence::{AT_THE_END, FINAL_READS, SERVED_AT_THE_END, SUITE};
@@ -245,7 +245,10 @@ impl Record {
             }
             (None, None) if assessment.verdict() != RunVerdict::Pass => {
                 paragraphs.push(match assessment.verdict() {
-                    RunVerdict::Unknown if assessment.gaps.iter().any(|gap| gap.name == TOO_LITTLE) => {
+                    RunVerdict::Unknown
+                        if assessment.findings.is_empty()
+                            && assessment.gaps.iter().any(|gap| gap.name == FAULTS_TESTED) =>
+                    {
                         format!("? {}: too little was tested", self.subject)
                     }
                     RunVerdict::Unknown if assessment.findings.is_empty() => {

@@ -136,12 +136,12 @@ pub(super) fn page(
     effort: &Effort,
     (bugs, omissions, grid): (Vec<Bug>, Vec<String>, Grid),
 ) -> String {
-    let mut strategies = Vec::from_iter(effort.0.iter().map(|(name, spent)| Strategy {
+    let mut strategies = Vec::from_iter(effort.0.iter().map(|(name, totals)| Strategy {
         name: name.clone(),
-        runs: spent.runs,
-        effective_runs: spent.effective_runs,
-        faults: spent.faults,
-        seconds: spent.seconds,
+        runs: totals.runs,
+        effective_runs: totals.effective_runs,
+        faults: totals.faults,
+        seconds: totals.seconds,
     }));
     strategies.sort_by(|one, other| other.seconds.total_cmp(&one.seconds));
     let hunt = Hunt {

@@ -90,6 +90,11 @@ impl Steps {
         self.unserved.pop_front()
     }
 
+    /// How many repetitions have not begun.
+    pub(super) fn waiting(&self) -> usize {
+        self.unserved.len()
+    }
+
     /// Counts the episodes of a run that has injected these faults.
     pub(super) fn learn(&mut self, trial: &Trial, faults: &[FaultRecord], known: &mut Counts) {
         let record = |id: usize| faults.iter().find(|it| it.id as usize == id);
@@ -101,7 +106,8 @@ impl Steps {
                 ..
             } = *planned;
             self.counts.add_attempt(combination);
-            let has_effect = record(disturbance).is_some_and(|it| it.proven && it.rejection.is_none());
+            let has_effect = record(disturbance)
+                .is_some_and(|it| it.proven && it.trigger.is_some() && it.rejection.is_none());
             if !has_effect || record(disturbance + 1).is_none() {
                 continue;
             }
@@ -120,14 +126,14 @@ impl Steps {
                 && !self.repeated.contains(&combination)
             {
                 self.repeated.push(combination);
-                self.unserved.push_back(alone(trial, planned));
+                self.unserved.push_back(single_episode(trial, planned));
             }
         }
     }
 }
 
 /// The run with only this episode.
-fn alone(trial: &Trial, planned: &Planned) -> Trial {
+fn single_episode(trial: &Trial, planned: &Planned) -> Trial {
     let mut events = trial.schedule.events[planned.faults.clone()].to_vec();
     let shift_ms = events[0].start_ms.saturating_sub(REST_MS);
     for (id, fault) in (0..).zip(&mut events) {
@@ -169,6 +175,7 @@ mod tests {
             let record = |id| FaultRecord {
                 id: id as u32,
                 proven: true,
+                trigger: Some(String::new()),
                 stop_ns: Some(lasted_ms * 1_000_000),
                 ..FaultRecord::default()
             };

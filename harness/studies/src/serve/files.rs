@@ -164,8 +164,10 @@ fn entries(folder: &File) -> io::Result<Vec<Entry>> {
 /// What a browser may make of a file of this name.
 pub(super) fn kind(name: &[u8]) -> Kind {
     let name = String::from_utf8_lossy(name);
-    let is_page = matches!(&*name, "report.html" | "comparison.html" | "campaign.html")
-        || name.starts_with("campaign-") && name.ends_with(".html");
+    let is_page = matches!(
+        &*name,
+        "report.html" | "comparison.html" | "campaign.html" | "hunt.html"
+    ) || name.starts_with("campaign-") && name.ends_with(".html");
     let ending = name.rsplit_once('.').map_or("", |(_, ending)| ending);
     match ending {
         _ if is_page => Kind::Page,

@@ -70,8 +70,8 @@ impl Episodes<'_> {
         let variants = combination.variants(self.field, self.nodes);
         let variant = (!variants.is_empty()).then(|| self.random.choose(&variants))?;
         // If the uninvolved nodes are out, the target is the only node that the quorums before and after the probe share.
-        let is_bare = self.one_in(2);
-        let Provoked { performer, mut out } = self.provoke(combination, is_bare)?;
+        let removes_uninvolved = self.one_in(2);
+        let Provoked { performer, mut out } = self.provoke(combination, removes_uninvolved)?;
         let at = match combination.is_during {
             true => self.during(combination, performer),
             false => self.after(combination, performer),
@@ -98,9 +98,13 @@ impl Episodes<'_> {
         self.probe(target, at, &out).map(|()| fault)
     }
 
-    fn provoke(&mut self, Combination { state, fault, .. }: Combination, is_bare: bool) -> Option<Provoked> {
+    fn provoke(
+        &mut self,
+        Combination { state, fault, .. }: Combination,
+        removes_uninvolved: bool,
+    ) -> Option<Provoked> {
         let (mut provoked, served) = (Provoked::default(), self.served());
-        let uninvolved = if is_bare { self.minority() } else { 0 };
+        let uninvolved = if removes_uninvolved { self.minority() } else { 0 };
         // Only holds can overlap with a fault of their own type.
         let mut outages = OUTAGES.to_vec();
         outages.retain(|it| *it == ISOLATE || it.kind() != fault);
@@ -204,7 +208,7 @@ impl Episodes<'_> {
         };
         match performer {
             Some(_) if self.field.system.properties().driver.routes_requests() => {
-                self.script.wait(self.script.times.start_ms)
+                self.script.wait(self.script.times.start_ms);
             }
             Some(_) => at.on = Some(node.clone()),
             None => {}
