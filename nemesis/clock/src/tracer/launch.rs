@@ -9,7 +9,7 @@ use nix::libc;
 use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::waitpid;
-use nix::unistd::{ForkResult, Pid, fork, pause};
+use nix::unistd::{ForkResult, Pid, fork};
 
 use super::tracee::Tracee;
 use super::{Context, filter};
@@ -97,11 +97,14 @@ pub(crate) fn probe() -> io::Result<()> {
         )
     })
     .map_err(|errno| not_permitted("seccomp", errno))?;
-    // SAFETY: the child only calls pause(2), which is async-signal-safe.
+    let (mut parent_exit, parent_end) = io::pipe()?;
+    // SAFETY: the child only calls close(2), read(2) and _exit(2), which are async-signal-safe.
     let ForkResult::Parent { child } = (unsafe { fork() })? else {
-        loop {
-            pause();
-        }
+        // The parent may be killed before it kills this process.
+        drop(parent_end);
+        let _ = parent_exit.read_exact(&mut [0]);
+        // SAFETY: _exit(2) has no preconditions. The exit handlers belong to the parent.
+        unsafe { libc::_exit(0) }
     };
     let seized = Tracee(child).seize();
     kill(child, Signal::SIGKILL)?;
