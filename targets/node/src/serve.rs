@@ -29,6 +29,10 @@ use crate::wal::{Segment, WalError, Writer};
 /// TCP.
 const MAX_INPUTS: usize = 8192;
 
+/// The option with which `scripts/hunt-benchmark` starts a node. The node then reports no digests or terms, like most
+/// third-party servers. The value names a mutant of the benchmark, or is empty.
+const BENCHMARK_OPTION: &str = "benchmark";
+
 /// Why a node did not start, or stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
@@ -117,12 +121,13 @@ pub async fn serve<P: Hosted + 'static>(
     stop: CancellationToken,
 ) -> Result<(), NodeError> {
     let state = Lines::of::<P>(config.mutant);
-    serve_with::<P, _>(config, state, sockets, ready, stop).await
+    serve_with::<P, _>(config, None, state, sockets, ready, stop).await
 }
 
-/// Like [`serve`], for any service. `state` is its initial state.
+/// Like [`serve`], for any service. `benchmark` is the value of [`BENCHMARK_OPTION`], and `state` the initial state.
 async fn serve_with<P: Hosted + 'static, S: Service<P>>(
     config: Config<P::Options>,
+    benchmark: Option<&str>,
     state: S,
     sockets: Sockets,
     ready: impl FnOnce() -> io::Result<()>,
@@ -154,7 +159,14 @@ async fn serve_with<P: Hosted + 'static, S: Service<P>>(
         seed: seed_of_life(seed, id, incarnation.0),
         options,
     };
-    let core = P::start(setup, records, clock.now());
+    let core = match benchmark {
+        None | Some("") => P::start(setup, records, clock.now()),
+        Some(mutant) => P::start_benchmark(mutant, setup, records, clock.now()).map_err(|error| {
+            NodeError::Configuration(format!(
+                "{error}; use one that a schedule in scripts/hunt-benchmark names."
+            ))
+        })?,
+    };
     let outbound = Outbound::start(id, incarnation, &peers, P::CONNECTIONS);
     let candor = Candor::default();
     let orders = match &clock_control {
@@ -173,6 +185,7 @@ async fn serve_with<P: Hosted + 'static, S: Service<P>>(
     };
     let wal = Writer::start(segment);
     let mut host = Host::new(id, incarnation, core, (clock, candor), outbound, wal, state);
+    host.is_plain = benchmark.is_some();
     host.begin()?;
     ready()?;
 
@@ -260,7 +273,13 @@ pub(crate) fn run_with<P: Hosted + 'static, S: Service<P>>(
     state: S,
 ) -> Result<(), NodeError> {
     let peers = args.peer_addrs().map_err(NodeError::Configuration)?;
-    let options = P::options(of_protocol, &args.options).map_err(NodeError::Configuration)?;
+    let (benchmark, options): (Vec<_>, Vec<_>) = args
+        .options
+        .iter()
+        .cloned()
+        .partition(|(name, _)| name == BENCHMARK_OPTION);
+    let benchmark = benchmark.last().map(|(_, mutant)| mutant.as_str());
+    let options = P::options(of_protocol, &options).map_err(NodeError::Configuration)?;
     let config = Config {
         id: NodeId(args.id),
         members: args.members.iter().copied().map(NodeId).collect(),
@@ -290,7 +309,7 @@ pub(crate) fn run_with<P: Hosted + 'static, S: Service<P>>(
             writeln!(stdout, "listening on {} for clients", args.client_addr)?;
             stdout.flush()
         };
-        serve_with::<P, _>(config, state, sockets, ready, stop).await
+        serve_with::<P, _>(config, benchmark, state, sockets, ready, stop).await
     })
 }
 

@@ -45,7 +45,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
                     if let Some(asker) = self.close(id) {
                         let served = Served {
                             node: Some(served_by),
-                            era: Some(P::ERA(term)),
+                            era: Some(self.era(term)),
                             ..Served::default()
                         };
                         asker.result(self.me, served, &result);

@@ -21,7 +21,7 @@ use std::time::Instant;
 use splitbrain_consensus::{
     CatchUp, Incarnation, NodeId, Outgoing, Protocol, Ready, RequestId, Role, Status, Traitor, Version,
 };
-use splitbrain_service::wire::{Digest, ErrorCode, ReplyBody, Served};
+use splitbrain_service::wire::{Digest, Era, ErrorCode, ReplyBody, Served};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
@@ -76,6 +76,8 @@ pub(crate) struct Host<P: Protocol, S> {
     stance: Option<(Role, u64, Option<NodeId>)>,
     /// Tells those who watch the state machine what it has applied.
     applied: watch::Sender<Version>,
+    /// Whether responses omit digests, and report every term as 0.
+    pub(crate) is_plain: bool,
 }
 
 impl<P: Hosted, S: Service<P>> Host<P, S> {
@@ -107,6 +109,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             persisted: 0,
             stance: None,
             applied: watch::Sender::new(Version(0)),
+            is_plain: false,
         }
     }
 
@@ -363,8 +366,12 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             node: Some(self.me),
             incarnation: Some(self.incarnation),
             role: Some(role),
-            era: Some(P::ERA(term)),
+            era: Some(self.era(term)),
         }
+    }
+
+    fn era(&self, term: u64) -> Era {
+        P::ERA(if self.is_plain { 0 } else { term })
     }
 
     fn status(&self) -> ReplyBody {
@@ -388,7 +395,11 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             applied,
             last,
             catch_up,
-            digest: self.state.digest().filter(|_| is_in_step).map(Digest),
+            digest: self
+                .state
+                .digest()
+                .filter(|_| is_in_step && !self.is_plain)
+                .map(Digest),
             in_doubt_ms: self.core.in_doubt_us().map(|us| us / 1000),
         }
     }

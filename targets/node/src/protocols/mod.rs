@@ -12,9 +12,9 @@ mod zab;
 
 use splitbrain_chubby::Chubby;
 use splitbrain_commit::{ThreePhase, TwoPhase};
-use splitbrain_consensus::Protocol;
 use splitbrain_consensus::options::Configurable;
 use splitbrain_consensus::sim::Simulated;
+use splitbrain_consensus::{Protocol, Setup, Time, UnknownMutant};
 use splitbrain_gossip::Gossip;
 use splitbrain_parallel_raft::ParallelRaft;
 use splitbrain_paxos::Paxos;
@@ -70,6 +70,19 @@ pub trait Hosted: Protocol<Options: Configurable> {
                 .map_err(|error| format!("{error}."))?;
         }
         Ok(options)
+    }
+
+    /// Starts a core with a mutant of the benchmark for `splitbrain hunt`.
+    ///
+    /// # Errors
+    /// If the benchmark has no mutant of this name for the protocol.
+    fn start_benchmark(
+        mutant: &str,
+        _setup: Setup<Self::Options>,
+        _records: Vec<Self::Record>,
+        _now: Time,
+    ) -> Result<Self, UnknownMutant> {
+        Err(UnknownMutant(mutant.to_owned()))
     }
 
     /// Settings that make a simulated run of some seconds, with so many ops in each, meet what real ones meet in minutes. Clocks

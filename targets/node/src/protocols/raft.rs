@@ -1,5 +1,6 @@
 //! The bundled Raft.
 
+use splitbrain_consensus::{Setup, Time, UnknownMutant};
 use splitbrain_raft::{Raft, ReadMode};
 use splitbrain_service::wire::Era;
 
@@ -9,6 +10,16 @@ impl Hosted for Raft {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::ReadIndex;
     const HAS_SESSIONS: bool = false;
     const ERA: fn(u64) -> Era = Era::Term;
+
+    fn start_benchmark(
+        mutant: &str,
+        setup: Setup<Self::Options>,
+        records: Vec<Self::Record>,
+        now: Time,
+    ) -> Result<Self, UnknownMutant> {
+        // The inherent function takes precedence.
+        Raft::start_benchmark(mutant, setup, records, now)
+    }
 
     /// Short election timeouts beside long ones: on a slow network candidates then meet. Small limits, so that pieces of
     /// snapshots, full windows and full messages are met.

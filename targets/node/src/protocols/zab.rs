@@ -1,5 +1,6 @@
 //! The bundled ZAB.
 
+use splitbrain_consensus::{Setup, Time, UnknownMutant};
 use splitbrain_service::wire::Era;
 use splitbrain_zab::{ReadMode, Zab};
 
@@ -12,6 +13,16 @@ impl Hosted for Zab {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Local;
     const HAS_SESSIONS: bool = true;
     const ERA: fn(u64) -> Era = Era::Epoch;
+
+    fn start_benchmark(
+        mutant: &str,
+        setup: Setup<Self::Options>,
+        records: Vec<Self::Record>,
+        now: Time,
+    ) -> Result<Self, UnknownMutant> {
+        // The inherent function takes precedence.
+        Zab::start_benchmark(mutant, setup, records, now)
+    }
 
     /// Short ticks beside long ones, limits between which nothing fits, small snapshots, and zxids that are used up.
     fn simulated_options(pick: Pick<'_>, rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {

@@ -1,5 +1,6 @@
 //! Tests of whole nodes and their services.
 
+mod benchmark;
 mod services;
 mod shell;
 mod simulated_services;

@@ -14,7 +14,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
 /// Starts a node of its own, which ends with all tests, and returns where it serves clients.
-fn start(protocol: &str) -> SocketAddr {
+pub(crate) fn start(protocol: &str, options: &[(String, String)]) -> SocketAddr {
     static LAST: AtomicU8 = AtomicU8::new(1);
     let ip = [127, 83, 2, LAST.fetch_add(1, Ordering::Relaxed)];
     let [client, peer] = [7000, 7001].map(|port| SocketAddr::from((ip, port)));
@@ -29,7 +29,7 @@ fn start(protocol: &str) -> SocketAddr {
         data: folder.path().join("data"),
         seed: 1,
         mutant: None,
-        options: Vec::new(),
+        options: options.to_vec(),
         clock_rate: ClockRate::default(),
         clock_control: None,
         log: tracing::Level::WARN,
@@ -41,7 +41,7 @@ fn start(protocol: &str) -> SocketAddr {
     client
 }
 
-fn connect(addr: SocketAddr) -> TcpStream {
+pub(crate) fn connect(addr: SocketAddr) -> TcpStream {
     let mut tries = 0;
     loop {
         match TcpStream::connect(addr) {
@@ -82,7 +82,7 @@ fn ask(addr: SocketAddr, path: &str, body: &Value) -> (u16, Value) {
 
 #[test]
 fn a_compacted_revision_is_neither_read_nor_watched() {
-    let addr = start("kv");
+    let addr = start("kv", &[]);
     // `a` in base64.
     let key = json!({ "key": "YQ==" });
     for revision in 2..=4 {
@@ -119,7 +119,7 @@ fn a_compacted_revision_is_neither_read_nor_watched() {
 
 #[test]
 fn a_lease_ends_by_the_clock_of_the_leader_unless_it_is_kept_alive() {
-    let addr = start("kv");
+    let addr = start("kv", &[]);
     let lease = |id: u64| {
         let (status, _) = ask(
             addr,
@@ -158,7 +158,7 @@ fn a_lease_ends_by_the_clock_of_the_leader_unless_it_is_kept_alive() {
 
 #[test]
 fn what_is_not_served_is_refused_by_name() {
-    let addr = start("kv");
+    let addr = start("kv", &[]);
     let (status, told) = ask(addr, "/v3/auth/enable", &json!({}));
     assert_eq!(status, 404);
     assert!(
@@ -244,7 +244,7 @@ fn open_and_persistent() -> Vec<u8> {
 
 #[test]
 fn a_watch_tells_before_its_client_sees_what_is_new() {
-    let addr = start("znodes");
+    let addr = start("znodes", &[]);
     let [mut watcher, mut writer] = [Session::begin(addr), Session::begin(addr)];
     watcher.request(1, GET_DATA, &[&text("/a"), &[0]]);
     assert_eq!(watcher.told().1, NO_NODE);
@@ -277,7 +277,7 @@ fn a_watch_tells_before_its_client_sees_what_is_new() {
 
 #[test]
 fn a_frame_that_is_no_request_ends_the_connection_and_no_more() {
-    let addr = start("znodes");
+    let addr = start("znodes", &[]);
     let mut session = Session::begin(addr);
     session.0.write_all(&[0xff; 8]).unwrap();
     assert_eq!(session.receive(), None);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_consensus::NodeId;
 
+use crate::benchmark::BenchmarkMutant;
 use crate::message::{Index, LogPosition, Message, Term};
 use crate::role::{Candidacy, RoleState};
 use crate::{Mutant, Raft};
@@ -29,7 +30,7 @@ impl Raft {
             return;
         }
         let term = Term(self.term.0 + 1);
-        let last = self.log.last();
+        let last = self.last_position();
         self.for_other_voters(|raft, to| raft.send(to, Message::PreVote { term, last }));
     }
 
@@ -46,7 +47,7 @@ impl Raft {
             pre: false,
             granted_by: BTreeSet::from([self.id]),
         });
-        let (term, last) = (self.term, self.log.last());
+        let (term, last) = (self.term, self.last_position());
         self.for_other_voters(|raft, to| raft.send_after(to, Message::RequestVote { term, last, transfer }));
     }
 
@@ -122,7 +123,16 @@ impl Raft {
 
     /// §5.4.1: whether a log that ends at `last` is at least as up-to-date as this node's.
     fn is_up_to_date(&self, last: LogPosition) -> bool {
-        last >= self.log.last() || self.is(Mutant::VoteWithoutLogCheck)
+        last >= self.last_position() || self.is(Mutant::VoteWithoutLogCheck)
+    }
+
+    /// The end of the log, as elections compare it.
+    fn last_position(&self) -> LogPosition {
+        let mut last = self.log.last();
+        if self.has(BenchmarkMutant::CompactedLogHasNoTerm) && last == self.log.base() {
+            last.term = Term(0);
+        }
+        last
     }
 
     fn has_won(&self) -> bool {

@@ -2,6 +2,7 @@
 
 use splitbrain_consensus::NodeId;
 
+use crate::benchmark::BenchmarkMutant;
 use crate::message::{AppendOutcome, Entry, Index, LogPosition, Message};
 use crate::role::RoleState;
 use crate::{Mutant, Raft};
@@ -10,7 +11,7 @@ impl Raft {
     /// Heard from the leader of this term: follow it.
     pub(crate) fn follow(&mut self, leader: NodeId) {
         assert!(
-            self.role.leader_state().is_none() || self.options.mutant.is_some(),
+            self.role.leader_state().is_none() || self.is_mutated(),
             "two leaders in one term (§5.2, election safety)"
         );
         if !matches!(self.role, RoleState::Follower { leader: Some(known) } if known == leader) {
@@ -105,6 +106,9 @@ impl Raft {
     /// A deposed leader is told of the later term, and steps down. Its round is not echoed: by the time the answer
     /// arrives it may lead this very term, and would take the old number for one of its new rounds.
     pub(crate) fn reject_deposed_leader(&mut self, from: NodeId) {
+        if self.has(BenchmarkMutant::OlderLeaderIgnored) {
+            return;
+        }
         let outcome = AppendOutcome::Conflict {
             prev_index: Index(0),
             term: None,

@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_consensus::{NodeId, TakenRequests, Time};
+use splitbrain_consensus::{NodeId, Refusal, TakenRequests, Time};
 
+use crate::benchmark::BenchmarkMutant;
 use crate::membership::Membership;
 use crate::message::{AppendOutcome, Entry, Index, LogPosition, Message, Payload, Term};
 use crate::reads::LeaderRead;
@@ -75,7 +76,7 @@ impl LeaderState {
             next_heartbeat: raft.now,
             reads: VecDeque::new(),
             forwarded: TakenRequests::default(),
-            transfer: None,
+            transfer: raft.transfer_stuck.then(|| Transfer::stuck(raft)),
             lease_revoked: false,
             membership_target: None,
         };
@@ -179,13 +180,14 @@ impl Raft {
 
     /// Time passed for a leader.
     pub(crate) fn leader_tick(&mut self) {
+        let waits_forever = self.has(BenchmarkMutant::TransferOutlivesTerm);
         let Some(leader) = self.role.leader_state_mut() else {
             return;
         };
         if leader
             .transfer
             .as_ref()
-            .is_some_and(|transfer| self.now >= transfer.deadline)
+            .is_some_and(|transfer| self.now >= transfer.deadline && (transfer.asked || !waits_forever))
         {
             leader.transfer = None;
         }
@@ -210,7 +212,21 @@ impl Raft {
         };
         let answered = |id| self.now.micros_since(heard(id)) < self.options.leader_quorum_timeout_us;
         if !self.is_quorum(answered) {
+            if self.has(BenchmarkMutant::PendingWritesRejected) {
+                self.reject_pending_writes();
+            }
             self.become_follower(self.term, None);
+        }
+    }
+
+    /// For a mutant: reports that the uncommitted writes of this node's clients had no effect.
+    fn reject_pending_writes(&mut self) {
+        let pending = self.log.iter().filter_map(|entry| match entry.payload {
+            Payload::Command { id, .. } if entry.index > self.commit_index && self.is_mine(id) => Some(id),
+            _ => None,
+        });
+        for id in pending.collect::<Vec<_>>() {
+            self.refuse(id, Refusal::Unavailable);
         }
     }
 

@@ -32,6 +32,7 @@
 //! protocol proper; `snapshot.rs`, `membership.rs`, `transfer.rs`, `reads.rs` and `forward.rs` one addition each;
 //! `raft.rs` the state and what all of them use; `mutants.rs` the planted bugs.
 
+mod benchmark;
 mod durable;
 mod election;
 mod follower;

@@ -19,7 +19,7 @@ impl Protocol for Raft {
     type Options = Options;
 
     fn start(setup: Setup<Options>, records: Vec<Record>, now: Time) -> Self {
-        Self::restore(setup, records, now)
+        Self::restore(setup, records, now, None)
     }
 
     fn tick(&mut self, now: Time) {
@@ -64,6 +64,9 @@ impl Protocol for Raft {
 
     fn persisted(&mut self, position: u64) {
         self.durable.persisted(position);
+        if self.snapshot_unsaved && self.durable.index() >= self.log.snapshot_index() {
+            self.rewrite_records();
+        }
         self.lead_if_elected();
         if self.role.leader_state().is_some() {
             self.commit_what_a_quorum_has();

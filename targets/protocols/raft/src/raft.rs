@@ -5,10 +5,11 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Ready, Refusal, RequestId, Setup, Time, Version};
 
 use crate::Mutant;
+use crate::benchmark::BenchmarkMutant;
 use crate::durable::Durable;
 use crate::log::Log;
 use crate::membership::{Membership, MembershipHistory};
-use crate::message::{Entry, Index, Message, Payload, Record, Term};
+use crate::message::{Entry, Index, LogPosition, Message, Payload, Record, Term};
 use crate::options::Options;
 use crate::reads::ReaderState;
 use crate::role::RoleState;
@@ -20,6 +21,7 @@ pub struct Raft {
     pub(crate) id: NodeId,
     pub(crate) incarnation: Incarnation,
     pub(crate) options: Options,
+    pub(crate) benchmark_mutant: Option<BenchmarkMutant>,
     rng: ChaCha8Rng,
     pub(crate) now: Time,
 
@@ -44,14 +46,24 @@ pub struct Raft {
     /// Whether the host was asked for a snapshot that it has not yet delivered.
     pub(crate) snapshot_requested: bool,
     pub(crate) reader: ReaderState,
+    /// Only with a mutant: the snapshot is missing from the persisted records.
+    pub(crate) snapshot_unsaved: bool,
+    /// Only with a mutant: a transfer of an earlier term is still in progress.
+    pub(crate) transfer_stuck: bool,
     out: Ready<Message, Record>,
 }
 
 impl Raft {
-    pub(crate) fn restore(setup: Setup<Options>, records: Vec<Record>, now: Time) -> Self {
+    pub(crate) fn restore(
+        setup: Setup<Options>,
+        records: Vec<Record>,
+        now: Time,
+        benchmark_mutant: Option<BenchmarkMutant>,
+    ) -> Self {
         let mut raft = Self {
             id: setup.id,
             incarnation: setup.incarnation,
+            benchmark_mutant,
             rng: ChaCha8Rng::seed_from_u64(setup.seed),
             now,
             term: Term(0),
@@ -68,6 +80,8 @@ impl Raft {
             incoming_snapshot: None,
             snapshot_requested: false,
             reader: ReaderState::default(),
+            snapshot_unsaved: false,
+            transfer_stuck: false,
             out: Ready::empty(0),
             options: setup.options,
         };
@@ -182,13 +196,26 @@ impl Raft {
         self.out.records.extend(snapshot);
         self.out.records.extend(entries);
         self.out.replace_log = true;
+        self.snapshot_unsaved = false;
+    }
+
+    /// For a mutant: persists a log that starts at `last`, without the snapshot that precedes it.
+    pub(crate) fn reset_log_without_snapshot(&mut self, last: LogPosition) {
+        self.out.records.clear();
+        self.record_vote();
+        self.out.records.push(Record::Entry(Entry {
+            index: last.index,
+            term: last.term,
+            payload: Payload::Noop,
+        }));
+        self.snapshot_unsaved = true;
     }
 
     /// Deletes the entries from `from` on, which conflict with the leader's.
     pub(crate) fn truncate(&mut self, from: Index) {
         // Figure 3, State Machine Safety: were a committed entry deleted, a planted bug would be to blame.
         assert!(
-            from > self.commit_index || self.options.mutant.is_some(),
+            from > self.commit_index || self.is_mutated(),
             "a committed entry was deleted"
         );
         self.log.truncate(from);

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_consensus::quorum::majority;
 use splitbrain_consensus::{Effect, NodeId, Refusal, RequestId, Time};
 
+use crate::benchmark::BenchmarkMutant;
 use crate::leader::LeaderState;
+use crate::membership::Membership;
 use crate::message::{Index, Message, Payload, Term};
 use crate::{Mutant, Raft};
 
@@ -223,8 +226,14 @@ impl Raft {
                 .get(&id)
                 .map_or(u64::MAX, |progress| progress.acked_round)
         };
-        self.memberships
-            .current()
+        let membership = self.memberships.current();
+        if self.has(BenchmarkMutant::LearnersConfirmReads) && !membership.learners.is_empty() {
+            let everyone = Membership::of(membership.all().collect());
+            return everyone
+                .quorum()
+                .highest_reached_by(|_| majority(membership.voters.len()), answered);
+        }
+        membership
             .quorum()
             .highest_reached_by(self.enough_voters(), answered)
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_consensus::{NodeId, Role};
 
+use crate::benchmark::BenchmarkMutant;
 use crate::leader::LeaderState;
 use crate::message::Term;
 use crate::{Mutant, Raft};
@@ -73,6 +74,13 @@ impl Raft {
             self.voted_for = None;
             self.answered_round = 0;
             self.record_vote();
+        }
+        if self.has(BenchmarkMutant::TransferOutlivesTerm) {
+            let transfer = self
+                .role
+                .leader_state()
+                .and_then(|leader| leader.transfer.as_ref());
+            self.transfer_stuck |= transfer.is_some_and(|transfer| !transfer.asked);
         }
         let led = self.role.leader_state().is_some();
         if led || self.leader() != leader {

@@ -2,6 +2,7 @@
 
 use splitbrain_consensus::{Effect, NodeId, Version};
 
+use crate::benchmark::BenchmarkMutant;
 use crate::membership::{Membership, MembershipHistory};
 use crate::message::{AppendOutcome, Index, LogPosition, Message, Snapshot};
 use crate::{Mutant, Raft};
@@ -113,12 +114,19 @@ impl Raft {
         }
         let data = std::mem::take(&mut incoming.data);
         self.incoming_snapshot = None;
+        let membership = match self.has(BenchmarkMutant::SnapshotKeepsOldMembers) {
+            true => self.memberships.current().clone(),
+            false => piece.membership,
+        };
         self.restore_snapshot(Snapshot {
             last,
-            membership: piece.membership,
+            membership,
             data,
         });
         self.rewrite_records();
+        if self.has(BenchmarkMutant::LogResetBeforeSnapshot) {
+            self.reset_log_without_snapshot(last);
+        }
         self.answer_matched(from, last.index, round);
     }
 

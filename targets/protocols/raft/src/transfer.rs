@@ -4,6 +4,7 @@
 use splitbrain_consensus::{NodeId, Time};
 
 use crate::Raft;
+use crate::benchmark::BenchmarkMutant;
 use crate::message::Message;
 use crate::role::RoleState;
 
@@ -13,7 +14,18 @@ pub(crate) struct Transfer {
     to: NodeId,
     /// When the leader gives up and takes requests again.
     pub(crate) deadline: Time,
-    asked: bool,
+    pub(crate) asked: bool,
+}
+
+impl Transfer {
+    /// For a mutant: a transfer that never completes, because a leader has no progress of its own.
+    pub(crate) fn stuck(raft: &Raft) -> Self {
+        Self {
+            to: raft.id,
+            deadline: raft.now,
+            asked: false,
+        }
+    }
 }
 
 impl Raft {
@@ -39,6 +51,7 @@ impl Raft {
     /// Asks the successor to campaign once its log is complete.
     pub(crate) fn advance_transfer(&mut self) {
         let (term, last) = (self.term, self.log.last_index());
+        let keeps_lease = self.has(BenchmarkMutant::LeaseSurvivesTransfer);
         let Some(leader) = self.role.leader_state_mut() else {
             return;
         };
@@ -52,7 +65,7 @@ impl Raft {
         if complete && !transfer.asked {
             transfer.asked = true;
             // The request may arrive at any later time, and its campaign heeds no lease.
-            leader.lease_revoked = true;
+            leader.lease_revoked = !keeps_lease;
             let to = transfer.to;
             self.send(to, Message::TimeoutNow { term });
         }

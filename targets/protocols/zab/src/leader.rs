@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use splitbrain_consensus::{NodeId, Refusal, RequestId, Time};
 
 use crate::Zab;
+use crate::benchmark::BenchmarkMutant;
 use crate::channel::{Channel, Connection};
 use crate::message::{Epoch, Packet, Payload, Request, Txn, Zxid};
 use crate::mutants::Mutant;
@@ -159,9 +160,10 @@ impl Zab {
     /// only a new epoch helps; the papers leave that open.
     fn on_info(&mut self, from: NodeId, accepted_epoch: Epoch) {
         self.heard_epoch = self.heard_epoch.max(accepted_epoch);
+        let keeps_epoch = self.has(BenchmarkMutant::LaterEpochLockedOut);
         let Some(leading) = self.leading() else { return };
         leading.accepted.insert(from, accepted_epoch);
-        if leading.epoch.is_some_and(|epoch| accepted_epoch > epoch) {
+        if leading.epoch.is_some_and(|epoch| accepted_epoch > epoch) && !keeps_epoch {
             self.look_for_leader();
         }
     }

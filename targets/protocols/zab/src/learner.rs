@@ -3,6 +3,7 @@
 use splitbrain_consensus::{CatchUp, NodeId, Time};
 
 use crate::Zab;
+use crate::benchmark::BenchmarkMutant;
 use crate::channel::{Channel, Connection};
 use crate::message::{Epoch, Observers, Packet, Snapshot, Txn, Zxid};
 use crate::mutants::Mutant;
@@ -118,7 +119,9 @@ impl Zab {
     pub(crate) fn on_packet_of_leader(&mut self, packet: Packet) {
         match packet {
             Packet::LeaderInfo { epoch } => self.on_leader_info(epoch),
-            Packet::Diff { .. } => {}
+            Packet::Diff { zxid } => {
+                self.claimed_zxid = self.has(BenchmarkMutant::ZxidAdvancedBeforeDiff).then_some(zxid);
+            }
             Packet::Trunc { zxid } => {
                 if let Some(incoming) = self.incoming() {
                     incoming.keep = Some(zxid);
@@ -196,6 +199,7 @@ impl Zab {
     fn on_new_leader(&mut self, epoch: Epoch) {
         let Some(incoming) = self.incoming() else { return };
         let Incoming { keep, snapshot, txns } = std::mem::take(incoming);
+        self.claimed_zxid = None;
         if let Some(snapshot) = snapshot {
             self.restore_snapshot(snapshot);
             self.take_over_snapshot(txns, epoch);
@@ -218,7 +222,17 @@ impl Zab {
 
     /// Says what waited for the disk.
     pub(crate) fn advance_learning(&mut self) {
-        let (durable, last_zxid) = (self.durable.marks(), self.log.last());
+        let (durable, last_zxid) = (self.durable.marks(), self.claimed_zxid.unwrap_or(self.log.last()));
+        if self.has(BenchmarkMutant::SnapBeforeEpoch)
+            && let Some(&mut Learner {
+                stage: Stage::TakingOver { epoch, last },
+                ..
+            }) = self.learner()
+            && durable.last >= last
+            && self.current_epoch < epoch
+        {
+            self.lead_epoch(epoch);
+        }
         let (voter, current_epoch) = (self.has_say(), self.current_epoch);
         let is_early = self.is(Mutant::NewLeaderAckedEarly);
         let Some(learner) = self.learner() else { return };

@@ -38,6 +38,7 @@
 //! `synchronization.rs` the protocol proper; `requests.rs` the clients; `membership.rs` who are the observers; `zab.rs` the state and what all of them use;
 //! `mutants.rs` the planted bugs.
 
+mod benchmark;
 pub mod channel;
 mod durable;
 mod election;

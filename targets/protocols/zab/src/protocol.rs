@@ -18,7 +18,7 @@ impl Protocol for Zab {
     type Options = Options;
 
     fn start(setup: Setup<Options>, records: Vec<Record>, now: Time) -> Self {
-        Self::restore(setup, records, now)
+        Self::restore(setup, records, now, None)
     }
 
     fn tick(&mut self, now: Time) {

@@ -59,6 +59,9 @@ impl Zab {
             let writes = |txn: &Txn| matches!(txn.payload, Payload::Command { .. });
             history.iter().position(writes).map(|first| history.remove(first));
         }
+        if let Some(omitted) = &self.omitted {
+            history.retain(|txn| by_snap || !omitted.contains(&txn.zxid));
+        }
         packets.extend(history.into_iter().map(Packet::Proposal));
         let epoch = self.current_epoch;
         packets.push(Packet::NewLeader { epoch });

@@ -1,8 +1,11 @@
 //! The state of a ZAB server, and the pieces that every role uses.
 
+use std::ops::RangeInclusive;
+
 use splitbrain_consensus::quorum::{Quorum, majority};
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Ready, Refusal, RequestId, Setup, Time, Version};
 
+use crate::benchmark::BenchmarkMutant;
 use crate::channel::{Frame, Number};
 use crate::durable::{Durable, Marks};
 use crate::election::Looking;
@@ -20,6 +23,7 @@ pub struct Zab {
     pub(crate) id: NodeId,
     pub(crate) incarnation: Incarnation,
     pub(crate) options: Options,
+    pub(crate) benchmark_mutant: Option<BenchmarkMutant>,
     pub(crate) now: Time,
     /// The voters. A server that is not among them is an observer.
     pub(crate) members: Vec<NodeId>,
@@ -47,11 +51,20 @@ pub struct Zab {
     pub(crate) requests: Requests,
     /// The position of the snapshot that the host was asked for, and has not yet delivered, with the observers there.
     pub(crate) snapshot_requested: Option<(u64, Observers)>,
+    /// Only with a mutant: the transactions that are omitted when a learner is synchronized.
+    pub(crate) omitted: Option<RangeInclusive<Zxid>>,
+    /// Only with a mutant: the zxid that is reported instead of the end of the log.
+    pub(crate) claimed_zxid: Option<Zxid>,
     out: Ready<Message, Record>,
 }
 
 impl Zab {
-    pub(crate) fn restore(setup: Setup<Options>, records: Vec<Record>, now: Time) -> Self {
+    pub(crate) fn restore(
+        setup: Setup<Options>,
+        records: Vec<Record>,
+        now: Time,
+        benchmark_mutant: Option<BenchmarkMutant>,
+    ) -> Self {
         let vote = Vote {
             leader: setup.id,
             zxid: Zxid(0),
@@ -60,6 +73,7 @@ impl Zab {
         let mut zab = Self {
             id: setup.id,
             incarnation: setup.incarnation,
+            benchmark_mutant,
             now,
             members: setup.members,
             observers: Observers {
@@ -80,12 +94,18 @@ impl Zab {
             durable: Durable::default(),
             requests: Requests::default(),
             snapshot_requested: None,
+            omitted: None,
+            claimed_zxid: None,
             out: Ready::empty(0),
             options: setup.options,
         };
         for record in records {
             zab.replay(record);
         }
+        assert!(
+            !zab.has(BenchmarkMutant::SnapBeforeEpoch) || zab.log.last().epoch() <= zab.current_epoch,
+            "the log ends in a later epoch than the current one; restore the data directory from another server"
+        );
         zab.durable.set(zab.marks());
         zab.look_for_leader();
         zab
@@ -184,7 +204,7 @@ impl Zab {
     /// Promises to heed no leader of an earlier epoch.
     pub(crate) fn accept_epoch(&mut self, epoch: Epoch) {
         assert!(
-            epoch > self.accepted_epoch || self.options.mutant.is_some(),
+            epoch > self.accepted_epoch || self.is_mutated(),
             "a promise is never taken back"
         );
         self.accepted_epoch = epoch;
@@ -226,12 +246,18 @@ impl Zab {
         // What is committed is in the history of every later leader (DSN paper, property "agreement"): were it deleted, a
         // planted bug would be to blame.
         assert!(
-            keep >= self.committed || self.options.mutant.is_some(),
+            keep >= self.committed || self.is_mutated(),
             "a committed transaction was deleted"
         );
         let last = self.log.last();
         self.log.truncate(keep);
         self.forget_deleted();
+        if self.has(BenchmarkMutant::DiffNotForwarded) {
+            self.omitted = txns
+                .first()
+                .zip(txns.last())
+                .map(|(first, last)| first.zxid..=last.zxid);
+        }
         for txn in &txns {
             self.log.append(txn.clone());
         }
@@ -251,7 +277,9 @@ impl Zab {
         for txn in txns {
             self.log.append(txn);
         }
-        self.current_epoch = epoch;
+        if !self.has(BenchmarkMutant::SnapBeforeEpoch) {
+            self.current_epoch = epoch;
+        }
         self.durable.log_replaced();
         if self.is(Mutant::SnapNotPersisted) {
             return self.record(Record::CurrentEpoch(epoch));
