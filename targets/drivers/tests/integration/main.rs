@@ -174,6 +174,12 @@ async fn only_declared_http_errors_are_definite() {
 }
 
 #[tokio::test]
+async fn an_impossible_length_of_a_zookeeper_frame_is_malformed() {
+    let (completion, _) = call(&json!({"driver": "zookeeper"}), READ, vec!["zzzz".to_owned()]).await;
+    assert!(completion.is_unreadable, "{completion:?}");
+}
+
+#[tokio::test]
 async fn s3_distinguishes_a_missing_key_from_other_errors() {
     let client = json!({"driver": "s3"});
     let (no_key, no_bucket) = (
