@@ -98,14 +98,18 @@ impl Stage<'_> {
         let (mut interrupted, mut checks) = (self.interrupted.clone(), ticks());
         let silence = time::sleep(SILENT_WAIT);
         tokio::pin!(recovered, silence);
-        loop {
+        // The file is only a hint for a hunt, which then starts no other runs.
+        let _ = std::fs::write(&self.recovering, "");
+        let recovery = loop {
             tokio::select! {
-                recovery = &mut recovered => return Some(recovery),
-                _ = interrupted.wait_for(Option::is_some) => return None,
-                _ = checks.tick() => if has_deaths(&cluster) || load.malformed.get().is_some() { return None },
+                recovery = &mut recovered => break Some(recovery),
+                _ = interrupted.wait_for(Option::is_some) => break None,
+                _ = checks.tick() => if has_deaths(&cluster) || load.malformed.get().is_some() { break None },
                 () = &mut silence, if !silence.is_elapsed() => self.progress.phase("waiting for the cluster to recover"),
             }
-        }
+        };
+        let _ = std::fs::remove_file(&self.recovering);
+        recovery
     }
 
     /// Reads every key at every node after the last write, and compares the replicas.

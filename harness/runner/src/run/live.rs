@@ -78,6 +78,8 @@ pub(super) struct Stage<'a> {
     pub(super) progress: Progress,
     /// Where the errors of clients are logged.
     pub(super) client_errors: Option<ClientErrors>,
+    /// See [`RunFolder::recovering`](crate::store::RunFolder::recovering).
+    pub(super) recovering: std::path::PathBuf,
 }
 
 /// What is known after the live part, beside the files.

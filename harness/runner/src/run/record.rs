@@ -84,6 +84,7 @@ pub(super) fn stage<'a>(test: &'a Test, folder: &RunFolder) -> Result<(Stage<'a>
         interrupted,
         progress: Progress::start(),
         client_errors: None,
+        recovering: folder.recovering(),
     };
     Ok((stage, recorder))
 }

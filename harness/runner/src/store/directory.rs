@@ -83,6 +83,12 @@ impl RunFolder {
         self.path.join("nemesis.jsonl")
     }
 
+    /// An empty file that exists while the run waits for its cluster to recover.
+    #[must_use]
+    pub fn recovering(&self) -> PathBuf {
+        self.path.join("recovering")
+    }
+
     /// What happened around each fault, where that was asked for.
     #[must_use]
     pub fn sights(&self) -> PathBuf {

@@ -37,6 +37,7 @@ use crate::executor::{Executor, Priority, Stored, run_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output::plural;
+use crate::store::RunFolder;
 
 /// The temporary store of the runs, in the hunt's directory.
 const TRIED: &str = "tried";
@@ -47,6 +48,9 @@ const SHARES: u32 = 4;
 const SHARE_MIN: Duration = Duration::from_secs(30);
 /// The remaining runs are interrupted once the budget is exceeded by this part of it.
 const OVERTIME_SHARES: u32 = 20;
+/// A cluster recovers within this many times the duration of an election, and on a busy host within the second time.
+const RECOVERY_PHASES: u64 = 3;
+const RECOVERY_MIN: Duration = Duration::from_secs(10);
 /// How often the hunt checks whether another run can start.
 const POLL: Duration = Duration::from_millis(50);
 /// How often the progress is printed without a terminal.
@@ -287,7 +291,7 @@ impl<'a> Search<'a> {
                     .admission
                     .admits(running, start, self.governor.speed() > 1, simulators),
             };
-            if has_room && !self.begin()? && running == 0 {
+            if has_room && (running == 0 || !self.awaits_recovery()) && !self.begin()? && running == 0 {
                 return Ok(Stop::Budget);
             }
             if let Some((trials, child)) = self.executor.next(POLL)
@@ -327,6 +331,19 @@ impl<'a> Search<'a> {
             self.is_late = true;
             self.executor.interrupt();
         }
+    }
+
+    /// Whether a run has long been waiting for its cluster to recover. A loss of service counts only on an idle host.
+    fn awaits_recovery(&self) -> bool {
+        let usual = Duration::from_millis(RECOVERY_PHASES * self.pacing.times().phase_ms());
+        let waited = |run: &PathBuf| {
+            let file = RunFolder::open(run).ok()?.recovering();
+            file.metadata().and_then(|it| it.modified()).ok()?.elapsed().ok()
+        };
+        let runs = runs_in(&self.directory.join(TRIED));
+        runs.iter()
+            .filter_map(waited)
+            .any(|time| time > usual.max(RECOVERY_MIN))
     }
 
     /// Whether a run in progress has stored a finding, which it is repeating at speed 1.

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 
-use super::{REFUSED_MAX, Search, TRIED};
+use super::{RECOVERY_PHASES, REFUSED_MAX, Search, TRIED};
 use crate::executor::child::last_lines;
 use crate::executor::retention::{prune, remove};
 use crate::executor::{Finished, Stored};
@@ -24,8 +24,6 @@ use splitbrain_runner::{history::read_nemesis, logs};
 
 /// How many runs with different errors are kept.
 const FAILED_MAX: usize = 5;
-/// A cluster recovers within this many times the duration of an election.
-const RECOVERY_PHASES: u64 = 3;
 
 impl Search<'_> {
     /// Learns from a finished run. Returns whether it is a finding.
