@@ -11,6 +11,9 @@ use splitbrain_reports::results::RunResults;
 pub(super) const FAULTS_TESTED: &str = "faults-tested";
 /// A hunt passes only if the effective runs together lasted this share of its time, and of that of all runs.
 const EFFECTIVE_MIN: f64 = 0.25;
+/// It also needs this many effective runs, or one for each of these periods if it was shorter.
+const RUNS_MIN: f64 = 6.0;
+const SECONDS_PER_RUN: f64 = 30.0;
 /// A run in which fewer requests succeeded was overloaded.
 const SUCCESSES_MIN: f64 = 0.1;
 
@@ -42,50 +45,69 @@ impl Effort {
         totals.runs += 1;
         totals.faults += results.faults.len() as u64;
         totals.seconds += duration.as_secs_f64();
-        let has_served = results.availability.is_none_or(|share| share >= SUCCESSES_MIN);
+        let has_served = results.ops.ok as f64 >= SUCCESSES_MIN * results.ops.total as f64;
         if is_complete && has_served && results.faults.iter().any(|fault| fault.proven) {
             totals.effective_runs += 1;
             totals.effective_seconds += duration.as_secs_f64();
         }
     }
 
-    /// The gap of a hunt of this many seconds, if it has tested almost nothing.
-    pub(super) fn gap(&self, seconds: f64) -> Option<Gap> {
-        let effective: f64 = self.0.values().map(|it| it.effective_seconds).sum();
-        let seconds = seconds.max(self.0.values().map(|it| it.seconds).sum());
-        let fix = "raise --budget, lower `rate` in the system file, or fix what `splitbrain run` reports";
-        let detail = format!(
-            "Runs that injected a fault, served their clients and were complete took only {effective:.0} of {seconds:.0} s; {fix}."
+    /// The gap of a hunt of this many seconds, if it has tested almost nothing. One that `is_finite` may need only a few runs.
+    pub(super) fn gap(&self, seconds: f64, is_finite: bool) -> Option<Gap> {
+        let sum = |of: fn(&Totals) -> f64| self.0.values().map(of).sum::<f64>();
+        let (runs, effective) = (sum(|it| it.effective_runs as f64), sum(|it| it.effective_seconds));
+        let (runs_min, total) = (
+            (seconds / SECONDS_PER_RUN).floor().min(RUNS_MIN),
+            seconds.max(sum(|it| it.seconds)),
         );
-        (effective < EFFECTIVE_MIN * seconds).then(|| Gap::new(FAULTS_TESTED, detail, Some(fix.to_owned())))
+        let problem = if effective < EFFECTIVE_MIN * total {
+            format!("took only {effective:.0} of {total:.0} s")
+        } else if runs < runs_min && !is_finite {
+            format!("numbered only {runs}, but a pass needs {runs_min}")
+        } else {
+            return None;
+        };
+        let fix =
+            "raise --budget or --jobs, lower `rate` in the system file, or fix what `splitbrain run` reports";
+        let detail = format!(
+            "The runs that injected a fault, served their clients and were complete {problem}; {fix}."
+        );
+        Some(Gap::new(FAULTS_TESTED, detail, Some(fix.to_owned())))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::results::FaultRecord;
+    use splitbrain_reports::results::{FaultRecord, OpCounts};
 
     use super::*;
 
     #[test]
-    fn only_a_complete_run_with_a_fault_and_with_service_is_evidence() {
-        let is_enough = |proven, share, is_complete, seconds| {
+    fn a_pass_needs_enough_complete_runs_with_a_fault_and_with_service() {
+        let is_enough = |proven, ok, is_complete, (runs, seconds)| {
             let results = RunResults {
                 faults: vec![FaultRecord {
                     proven,
                     ..FaultRecord::default()
                 }],
-                availability: Some(share),
+                ops: OpCounts {
+                    ok,
+                    total: 100,
+                    ..OpCounts::default()
+                },
                 ..RunResults::default()
             };
             let mut effort = Effort::default();
-            effort.add("bursts", Duration::from_secs(seconds), &results, is_complete);
-            effort.gap(100.0).is_none()
+            for _ in 0..runs {
+                effort.add("bursts", Duration::from_secs(seconds), &results, is_complete);
+            }
+            effort.gap(200.0, false).is_none()
         };
-        assert!(is_enough(true, 0.5, true, 30));
-        assert!(!is_enough(true, 0.5, true, 20));
-        assert!(!is_enough(false, 0.5, true, 90));
-        assert!(!is_enough(true, 0.02, true, 90));
-        assert!(!is_enough(true, 0.5, false, 90));
+        assert!(is_enough(true, 50, true, (6, 10)));
+        assert!(!is_enough(true, 50, true, (6, 8)));
+        assert!(!is_enough(true, 50, true, (5, 40)));
+        assert!(!is_enough(false, 50, true, (6, 30)));
+        assert!(!is_enough(true, 2, true, (6, 30)));
+        assert!(!is_enough(true, 50, false, (6, 30)));
     }
 }

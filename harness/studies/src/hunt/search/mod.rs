@@ -546,7 +546,9 @@ impl<'a> Search<'a> {
     pub(super) fn assessment(&self, record: &Record) -> Assessment {
         let mut assessment = self.observed.assessment(record);
         if self.needs_faults && record.found.is_none() && record.missing_evidence().is_none() {
-            assessment.gaps.extend(self.effort.gap(record.seconds));
+            assessment
+                .gaps
+                .extend(self.effort.gap(record.seconds, record.only_crash_points));
         }
         let unfinished = [
             (
