@@ -48,6 +48,12 @@ impl Throttle {
         if let Some(limit) = self.limit.filter(|limit| rate(trial, field) > Some(*limit)) {
             trial.load.retain(|(flag, _)| flag != "rate");
             trial.load.push(("rate".to_owned(), limit.to_string()));
+            // The final reads of many keys would take longer than the load.
+            let keys = trial
+                .load
+                .iter_mut()
+                .find(|(flag, keys)| flag == "keys" && keys.parse().ok() > Some(limit));
+            keys.into_iter().for_each(|(_, keys)| *keys = limit.to_string());
         }
     }
 

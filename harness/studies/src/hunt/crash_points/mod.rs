@@ -17,7 +17,7 @@ use splitbrain_reports::results::FaultRecord;
 
 use self::phases::{Phase, points};
 use super::field::Field;
-use super::loads::Load;
+use super::loads::{Load, MISSED_WRITES, until_writes};
 use super::pacing::Times;
 use super::trial::Trial;
 use crate::workload::Random;
@@ -61,6 +61,12 @@ pub struct CrashPoint {
 /// About how long a run takes.
 pub(super) fn run_ms(times: Times) -> u64 {
     SNAPSHOT_MS + CRASHES_PER_RUN as u64 * times.phase_ms()
+}
+
+/// How much longer it takes if the system is too slow to miss the writes for a snapshot within the usual time.
+pub(super) fn outages_ms(field: &Field, times: Times) -> u64 {
+    let wait_ms = until_writes(field, MISSED_WRITES, times).map_or(0, |it| it.wait_ms());
+    SNAPSHOTS_PER_RUN as u64 * wait_ms.saturating_sub(SNAPSHOT_MS + times.failover_ms)
 }
 
 /// The time scale for a run in a hunt with `left_ms` to go. Bootstrapping a cluster can take much longer than restarting a node, so

@@ -38,6 +38,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output::plural;
 use crate::store::RunFolder;
+use crate::units::Span;
 
 /// The temporary store of the runs, in the hunt's directory.
 const TRIED: &str = "tried";
@@ -129,6 +130,7 @@ pub(super) struct Search<'a> {
     simulators: Option<Simulators>,
     /// The value of `--nodes`.
     nodes: Option<u16>,
+    stated_failover_time: Option<Span>,
     status: Status,
     progress_lines: u64,
     /// The seed of the first run, once it has started.
@@ -195,6 +197,7 @@ impl<'a> Search<'a> {
             simulated,
             simulators: None,
             nodes: options.nodes,
+            stated_failover_time: options.failover_time,
             status: Status::start(None),
             progress_lines: 0,
             first: None,
@@ -434,16 +437,17 @@ impl<'a> Search<'a> {
             .system
             .spec()
             .map_or(1, splitbrain_systems::SystemSpec::first_node);
+        // With its defaults, `run` measures the failover time itself.
+        let failover_time = match self.default_runs.contains(&self.started) {
+            true => self.stated_failover_time,
+            false => self.pacing.failover_time(),
+        };
         let mut command = run_command()?;
         command
             .args(["--coverage", "--stop-on-violation", &format!("--speed={speed}")])
             .args(&self.arguments)
             .args(fitted.arguments(&self.faults(&trial), first_node)?)
-            .args(
-                self.pacing
-                    .failover_time()
-                    .map(|time| format!("--failover-time={time}")),
-            )
+            .args(failover_time.map(|time| format!("--failover-time={time}")))
             .arg(format!("--store={}", store.display()));
         let is_quick = self
             .pacing
@@ -463,7 +467,11 @@ impl<'a> Search<'a> {
     fn default_run(&mut self, left: Duration) -> Option<Trial> {
         let is_due = match self.default_runs[..] {
             [] => self.generator.has_begun() && !self.pacing.is_probing() && !self.only_surveys,
-            [number] => number == self.started && self.executor.running() == 0,
+            [number] => {
+                number == self.started
+                    && self.executor.running() == 0
+                    && self.executor.elapsed() < self.budget / 2
+            }
             _ => false,
         };
         let most_ms = left.as_millis() as u64 / 2;
@@ -487,7 +495,12 @@ impl<'a> Search<'a> {
                 .is_due(self.started, self.record.load_seconds, can_wait);
         let left_ms = left.as_millis() as u64;
         let times = crash_points::affordable(self.pacing.times(), left_ms);
-        let needs_ms = crash_points::run_ms(times);
+        let needs_ms = crash_points::run_ms(times)
+            + if self.record.only_crash_points || self.only_surveys {
+                0
+            } else {
+                crash_points::outages_ms(&self.field, times)
+            };
         let fits = self.started == 0 || needs_ms <= left_ms;
         if !fits
             && self.record.only_crash_points
