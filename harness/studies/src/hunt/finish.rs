@@ -49,10 +49,12 @@ fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omi
     let values = search.starts.untested().filter(|_| !options.crash_points);
     let rate = search.throttle.limit.map(|limit| {
         format!(
-            "Runs were limited to {limit} requests per second, because most requests failed at a higher rate."
+            "Runs were limited to {limit} requests per second, because at a higher rate most requests failed or found no free client."
         )
     });
-    strategies.chain(values).chain(rate).collect()
+    let late = Some(search.without_turn()).filter(|it| !it.is_empty());
+    let late = late.map(|names| format!("The hunt ended before the turn of {}.", names.join(", ")));
+    strategies.chain(late).chain(values).chain(rate).collect()
 }
 
 /// The assessment without the findings that the hunt presents as its result.
@@ -120,7 +122,7 @@ fn publish(
         true => serde_json::to_string(&saved).expect("a record is plain data") + "\n",
         false => summary(record, &search.findings, assessment, output::width()),
     });
-    if !options.json && record.found.is_none() {
+    if !options.json && (record.found.is_none() || options.keep_going) {
         for text in saved.combinations.sentence().iter().chain(&omissions) {
             output::print(&(output::wrap(text, output::width()) + "\n"));
         }

@@ -1,5 +1,7 @@
 //! Generating the runs of a hunt, by each strategy in turn.
 
+use std::collections::BTreeSet;
+
 use splitbrain_nemesis::schedule::{Bursts, FaultKind, Intervals, Moment, Schedule};
 
 use super::corpus::Corpus;
@@ -164,6 +166,12 @@ impl Generator {
             is_paced: true,
             ..Trial::default()
         })
+    }
+
+    pub(super) fn without_turn(&self) -> Vec<&'static str> {
+        let (past, future) = self.turns.split_at(self.turn.min(self.turns.len()));
+        let names = |turns: &[Strategy]| BTreeSet::from_iter(turns.iter().map(|it| it.name()));
+        names(future).difference(&names(past)).copied().collect()
     }
 
     pub(super) fn has_begun(&self) -> bool {
@@ -360,7 +368,6 @@ impl Generator {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
 
     use splitbrain_nemesis::schedule::{EventKind, FileOp, Trigger};
 

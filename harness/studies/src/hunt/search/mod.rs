@@ -294,7 +294,8 @@ impl<'a> Search<'a> {
                     .admission
                     .admits(running, start, self.governor.speed() > 1, simulators),
             };
-            if has_room && (running == 0 || !self.awaits_recovery()) && !self.begin()? && running == 0 {
+            let may_begin = has_room && (running == 0 || !self.awaits_recovery());
+            if may_begin && !self.begin()? && running == 0 {
                 return Ok(Stop::Budget);
             }
             if let Some((trials, child)) = self.executor.next(POLL)
@@ -553,6 +554,14 @@ impl<'a> Search<'a> {
             });
         }
         all
+    }
+
+    /// The strategies that never had a turn.
+    pub(super) fn without_turn(&self) -> Vec<&'static str> {
+        match self.record.only_crash_points {
+            true => Vec::new(),
+            false => self.generator.without_turn(),
+        }
     }
 
     /// Everything that its runs have observed, and the evidence that is missing.
