@@ -219,8 +219,6 @@ def is_recorded_as(result: Any, recorded: Any) -> bool:
         return named.keys() == recorded.keys() and all(is_recorded_as(named[key], recorded[key]) for key in named)
     if isinstance(result, (Decimal, Fraction)):
         return bool(float(result) == recorded)
-    if isinstance(result, int) and not -(2**63) <= result < 2**64:
-        return bool(str(result) == recorded)
     return result is UNKNOWN and recorded is None
 
 
