@@ -47,6 +47,9 @@ pub(super) fn verdict(runs: &[Run], columns: &[Column], planned: usize) -> (RunV
         _ => {
             let text = match all().count() {
                 1 => "every claim held".to_owned(),
+                count if count > runs.len() => {
+                    format!("every claim held in all {count} runs, including the scenarios")
+                }
                 runs => format!("every claim held in each of {runs} runs"),
             };
             (RunVerdict::Pass, text)
