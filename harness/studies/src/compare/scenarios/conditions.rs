@@ -26,7 +26,8 @@ impl<'a> Episode<'a> {
     }
 
     fn is_target(&self, node: &String) -> bool {
-        self.faults[0].nodes.contains(node)
+        // A stall affects every node that reports that it leads, but only one of them is isolated.
+        self.faults.iter().all(|fault| fault.nodes.contains(node))
     }
 
     pub(super) fn is_at_target(&self, op: &Op) -> bool {
