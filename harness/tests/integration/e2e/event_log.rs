@@ -48,7 +48,14 @@ fn a_stale_read_is_explained_by_the_fault_before_it() {
         faults.len() == 1 && faults[0].text.contains("partition isolated-leader"),
         "{output}"
     );
-    assert_eq!(violation.place(), results.faults[0].nodes[0], "{output}");
+    let stored: splitbrain::results::RunResults =
+        serde_json::from_str(&workspace.read("store/latest/results.json")).unwrap();
+    // The successor of the isolated leader may be stale first, before it has applied the last write.
+    assert_eq!(
+        Some(violation.place()),
+        stored.assessment.findings[0].node.as_deref(),
+        "{output}"
+    );
     assert_contains(&output, &["What happened", "logs --around violation"]);
 
     let all = entries(&workspace, "");
