@@ -10,6 +10,8 @@ use crate::system::NodeSpec;
 /// executable.
 pub(super) fn bundled_command(protocol: &str, spec: &NodeSpec<'_>) -> Command {
     let mut command = Command::new(spec.binary);
+    // Under a memory fault, a panic before the node has installed its own hook would deadlock while printing a backtrace.
+    command.env("RUST_BACKTRACE", "0");
     let list = |nodes: &[NodeId]| {
         let numbers: Vec<_> = nodes.iter().map(|NodeId(id)| id.to_string()).collect();
         numbers.join(",")
