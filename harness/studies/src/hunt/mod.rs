@@ -25,6 +25,7 @@ mod governor;
 mod loads;
 mod observed;
 mod omitted;
+mod overdue;
 mod pacing;
 mod pairs;
 mod promising;

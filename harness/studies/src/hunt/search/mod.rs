@@ -23,12 +23,12 @@ use super::observed::Observed;
 use super::omitted::{Omitted, omitted};
 use super::pacing::Pacing;
 use super::record::{Found, Record, Seen};
-use super::report;
 use super::simulator::{Caught, Simulators};
 use super::strategy::Strategy;
 use super::swarm::Starts;
 use super::throttle::Throttle;
 use super::trial::Trial;
+use super::{overdue, report};
 use crate::executor::capacity::Admission;
 use crate::executor::retention::{results_in, runs_in};
 use crate::executor::stalls::Stalls;
@@ -37,7 +37,7 @@ use crate::executor::{Executor, Priority, Stored, run_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output::plural;
-use crate::store::RunFolder;
+
 use crate::units::Span;
 
 /// The temporary store of the runs, in the hunt's directory.
@@ -49,9 +49,7 @@ const SHARES: u32 = 4;
 const SHARE_MIN: Duration = Duration::from_secs(30);
 /// The remaining runs are interrupted once the budget is exceeded by this part of it.
 const OVERTIME_SHARES: u32 = 20;
-/// A cluster recovers within this many times the duration of an election, and on a busy host within the second time.
-const RECOVERY_PHASES: u64 = 3;
-const RECOVERY_MIN: Duration = Duration::from_secs(10);
+
 /// How often the hunt checks whether another run can start.
 const POLL: Duration = Duration::from_millis(50);
 /// How often the progress is printed without a terminal.
@@ -149,6 +147,8 @@ pub(super) struct Search<'a> {
     budget: Duration,
     /// Whether the remaining runs were interrupted, because they exceeded it.
     is_late: bool,
+    /// Those whose recovery was overdue then.
+    overdue: Vec<PathBuf>,
     interrupted_runs: u64,
     record: Record,
 }
@@ -209,6 +209,7 @@ impl<'a> Search<'a> {
             effort: Effort::default(),
             needs_faults,
             is_late: false,
+            overdue: Vec::new(),
             interrupted_runs: 0,
             budget: options.budget.0,
             record: Record {
@@ -294,7 +295,8 @@ impl<'a> Search<'a> {
                     .admission
                     .admits(running, start, self.governor.speed() > 1, simulators),
             };
-            let may_begin = has_room && (running == 0 || !self.awaits_recovery());
+            // A loss of service counts only on an idle host.
+            let may_begin = has_room && (running == 0 || self.overdue_runs().is_empty());
             if may_begin && !self.begin()? && running == 0 {
                 return Ok(Stop::Budget);
             }
@@ -333,21 +335,13 @@ impl<'a> Search<'a> {
         let is_due = has_finished_run && self.executor.overtime() > self.budget / OVERTIME_SHARES;
         if is_due && !self.is_late && !self.is_confirming() {
             self.is_late = true;
+            self.overdue = self.overdue_runs();
             self.executor.interrupt();
         }
     }
 
-    /// Whether a run has long been waiting for its cluster to recover. A loss of service counts only on an idle host.
-    fn awaits_recovery(&self) -> bool {
-        let usual = Duration::from_millis(RECOVERY_PHASES * self.pacing.times().phase_ms());
-        let waited = |run: &PathBuf| {
-            let file = RunFolder::open(run).ok()?.recovering();
-            file.metadata().and_then(|it| it.modified()).ok()?.elapsed().ok()
-        };
-        let runs = runs_in(&self.directory.join(TRIED));
-        runs.iter()
-            .filter_map(waited)
-            .any(|time| time > usual.max(RECOVERY_MIN))
+    fn overdue_runs(&self) -> Vec<PathBuf> {
+        overdue::runs(&self.directory.join(TRIED), self.pacing.times())
     }
 
     /// Whether a run in progress has stored a finding, which it is repeating at speed 1.

@@ -6,14 +6,14 @@ use std::time::Instant;
 
 use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 
-use super::{RECOVERY_PHASES, REFUSED_MAX, Search, TRIED};
+use super::{REFUSED_MAX, Search, TRIED};
 use crate::executor::child::last_lines;
 use crate::executor::retention::{prune, remove};
 use crate::executor::{Finished, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::hunt::observed::has_worked;
-use crate::hunt::pacing::Times;
+
 use crate::hunt::record::{Failed, alike};
 use crate::hunt::seen::sights_of;
 use crate::hunt::swarm::with_options;
@@ -95,7 +95,7 @@ impl Search<'_> {
         }
         let is_complete = !results.interrupted && self.record.weigh_evidence(results);
         self.interrupted_runs += u64::from(results.interrupted);
-        if results.interrupted && is_overdue(&fitted, results, self.pacing.times()) {
+        if results.interrupted && self.overdue.contains(&run) {
             self.observed.add_overdue(results, &run);
         }
         self.effort
@@ -250,18 +250,6 @@ impl Search<'_> {
     }
 }
 
-/// Whether a run that was interrupted should have recovered by then. Its cluster may have lost its service.
-fn is_overdue(trial: &Trial, results: &RunResults, times: Times) -> bool {
-    let last = results.faults.iter().max_by_key(|fault| fault.in_force_ns().end);
-    let healed_ms = last.map_or(0, |fault| fault.in_force_ns().end / 1_000_000);
-    let scheduled = last.and_then(|fault| trial.schedule.events.get(fault.id as usize));
-    let planned_ms = trial
-        .load_ms
-        .saturating_sub(scheduled.map_or(healed_ms, |it| it.stop_ms));
-    let ended_ms = (results.first_ok_ms.unwrap_or(0.0) + 1e3 * results.load_seconds) as u64;
-    ended_ms.saturating_sub(healed_ms) > planned_ms + RECOVERY_PHASES * times.phase_ms()
-}
-
 /// Whether most requests timed out, although no fault was ever injected.
 fn is_overloaded(results: &RunResults) -> bool {
     results.faults.is_empty() && results.ops.info > results.ops.ok
@@ -277,38 +265,8 @@ fn error_of(stderr: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::results::FaultRecord;
 
     use super::*;
-
-    #[test]
-    fn an_interrupted_run_is_overdue_long_after_its_last_fault_and_its_planned_end() {
-        let trial = Trial {
-            load_ms: 9_000,
-            ..Trial::default()
-        };
-        let is_overdue = |(healed_s, load_seconds): (u64, f64)| {
-            let fault = FaultRecord {
-                stop_ns: Some(healed_s * 1_000_000_000),
-                ..FaultRecord::default()
-            };
-            let results = RunResults {
-                faults: vec![fault],
-                load_seconds,
-                ..RunResults::default()
-            };
-            is_overdue(&trial, &results, Times::FAST)
-        };
-        assert_eq!(
-            [(2, 10.0), (30, 31.0), (2, 20.0), (30, 40.0)].map(is_overdue),
-            [false, false, true, true]
-        );
-        let without_faults = RunResults {
-            load_seconds: 20.0,
-            ..RunResults::default()
-        };
-        assert!(super::is_overdue(&trial, &without_faults, Times::FAST));
-    }
 
     #[test]
     fn a_run_that_ends_with_an_error_is_reported_by_that_error() {
