@@ -1,0 +1,173 @@
+//! Choosing the next run of a hunt, fitting it to the budget, and starting it.
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::{Search, TRIED};
+use crate::executor::{Priority, run_command};
+use crate::failure::{Failure, Result};
+use crate::hunt::crash_points;
+use crate::hunt::trial::Trial;
+
+/// About how long a run takes beyond its load. No run starts that would exceed the budget.
+const BEYOND_LOAD: Duration = Duration::from_secs(3);
+/// A run is planned for at most this part of the budget, unless that is shorter than the second time.
+const SHARES: u32 = 4;
+const SHARE_MIN: Duration = Duration::from_secs(30);
+/// A system that fails over more slowly has no election that a delay of the scheduler would decide.
+const QUICK_FAILOVER: Duration = Duration::from_millis(500);
+
+impl Search<'_> {
+    /// Starts another run, if it would end within the budget.
+    pub(super) fn begin(&mut self) -> Result<bool> {
+        let times = self.pacing.times();
+        // A stalled run is repeated to confirm its failed recovery, which counts only at speed 1.
+        let speed = if self.stalls.is_exclusive() {
+            1
+        } else {
+            self.governor.speed()
+        };
+        let takes = Duration::from_millis(self.generator.next_ms(times)) / speed + BEYOND_LOAD;
+        if takes > self.executor.left() {
+            if self.first.is_some() {
+                return Ok(false);
+            }
+            let seconds = takes.as_secs();
+            self.status.print(&format!(
+                "note: a run takes about {seconds} s, which is more than --budget; running one anyway"
+            ));
+        }
+        // In the system's time, like all times of a trial.
+        let left = self
+            .executor
+            .left()
+            .saturating_sub(BEYOND_LOAD)
+            .saturating_mul(speed);
+        let probe = self.stalls.next(left).or_else(|| {
+            self.pacing
+                .probe(&self.field, self.record.seed, left + BEYOND_LOAD)
+        });
+        let share = match self.record.only_crash_points {
+            true => left,
+            false => left.min(SHARE_MIN.max(self.budget / SHARES).saturating_mul(speed)),
+        };
+        let (trial, mut fitted) = match probe
+            .or_else(|| self.default_run(left))
+            .or_else(|| self.crash_point_trial(share))
+        {
+            Some(trial) => (trial.clone(), trial),
+            None if self.record.only_crash_points => return Ok(false),
+            None => {
+                let mut trial =
+                    self.generator
+                        .next(&self.field, &mut self.corpus, times, share.as_millis() as u64);
+                self.field.corruptions.apply(&mut trial.schedule);
+                let fitted = self.pacing.fit(&trial, share);
+                (trial, fitted)
+            }
+        };
+        if speed > 1 {
+            self.governor
+                .thin_load(&mut fitted, self.pacing.failover_time().map(|time| time.0));
+        }
+        // A lower rate could hide what made the first run stall.
+        if !self.stalls.is_exclusive() {
+            self.throttle.apply(&mut fitted, &self.field);
+        }
+        self.top_speed = self.top_speed.max(speed);
+        self.started += 1;
+        self.first.get_or_insert(trial.seed);
+        let store = self.directory.join(TRIED);
+        fs::create_dir_all(&store).map_err(|error| Failure::not_writable(&store, &error))?;
+        let first_node = self
+            .field
+            .system
+            .spec()
+            .map_or(1, splitbrain_systems::SystemSpec::first_node);
+        // With its defaults, `run` measures the failover time itself.
+        let failover_time = match self.default_runs.contains(&self.started) {
+            true => self.stated_failover_time,
+            false => self.pacing.failover_time(),
+        };
+        let mut command = run_command()?;
+        command
+            .args(["--coverage", "--stop-on-violation", &format!("--speed={speed}")])
+            .args(&self.arguments)
+            .args(fitted.arguments(&self.faults(&trial), first_node)?)
+            .args(failover_time.map(|time| format!("--failover-time={time}")))
+            .arg(format!("--store={}", store.display()));
+        let is_quick = self
+            .pacing
+            .failover_time()
+            .is_some_and(|time| time.0 <= QUICK_FAILOVER);
+        let has_urgent_runs = (self.field.has_leases() || is_quick && !self.only_surveys)
+            && !self.record.only_crash_points
+            && !self.stalls.is_exclusive();
+        let yields = has_urgent_runs && !trial.is_urgent && self.admission.jobs.is_none();
+        let priority = if yields { Priority::Low } else { Priority::Normal };
+        self.executor.start([trial, fitted], command, priority)?;
+        Ok(true)
+    }
+
+    /// A run with the defaults of `run`, which finds the most common bugs. It follows the first short run and the measurement
+    /// of a failover. If no other run could start beside it, it is repeated with another seed.
+    fn default_run(&mut self, left: Duration) -> Option<Trial> {
+        let is_due = match self.default_runs[..] {
+            [] => self.generator.has_begun() && !self.pacing.is_probing() && !self.only_surveys,
+            [number] => {
+                number == self.started
+                    && self.executor.running() == 0
+                    && self.executor.elapsed() < self.budget / 2
+            }
+            _ => false,
+        };
+        let most_ms = left.as_millis() as u64 / 2;
+        let trial = is_due.then(|| {
+            self.generator
+                .default_run(&self.field, self.pacing.times(), most_ms)
+        })??;
+        self.default_runs.push(self.started + 1);
+        Some(trial)
+    }
+
+    /// A run for crash points, if it is their turn. They need the system's time scale, and are not stretched afterwards.
+    fn crash_point_trial(&mut self, left: Duration) -> Option<Trial> {
+        if self.only_surveys && !self.crash_points.points().is_empty() {
+            return None;
+        }
+        let can_wait = self.pacing.times().start_ms < crash_points::QUICK_START_MS && !self.only_surveys;
+        let is_due = self.record.only_crash_points
+            || self
+                .crash_points
+                .is_due(self.started, self.record.load_seconds, can_wait);
+        let left_ms = left.as_millis() as u64;
+        let times = crash_points::affordable(self.pacing.times(), left_ms);
+        let needs_ms = crash_points::run_ms(times)
+            + if self.record.only_crash_points || self.only_surveys {
+                0
+            } else {
+                crash_points::outages_ms(&self.field, times)
+            };
+        let fits = self.started == 0 || needs_ms <= left_ms;
+        if !fits
+            && self.record.only_crash_points
+            && self.executor.running() == 0
+            && self.crash_points.has_more()
+        {
+            self.status.print(&format!(
+                "note: the next run needs about {} s, but {} s are left; raise --budget",
+                needs_ms / 1_000,
+                left.as_secs()
+            ));
+        }
+        (is_due && fits && !self.pacing.is_probing()).then(|| self.crash_points.next(&self.field, times))?
+    }
+
+    /// Where the faults of a run are written.
+    pub(super) fn faults(&self, trial: &Trial) -> PathBuf {
+        self.directory
+            .join(TRIED)
+            .join(format!("faults-{}.toml", trial.seed))
+    }
+}

@@ -1,0 +1,105 @@
+//! What a hunt has tested and omitted so far.
+
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::assessment::{Assessment, Limit};
+use splitbrain_reports::hunt::Grid;
+
+use super::Search;
+use crate::hunt::omitted::{Omitted, omitted};
+use crate::hunt::record::{Record, Seen};
+use crate::hunt::{crash_points, report};
+use crate::output::plural;
+
+impl Search<'_> {
+    fn seen(&self) -> Seen {
+        let seen = &self.corpus.seen;
+        Seen {
+            different: seen.count(),
+            estimated: seen.estimated(),
+            chance_of_new: seen.chance_of_new(),
+        }
+    }
+
+    /// The error for the values of `[swarm]` that prevent every start, although the system starts with others.
+    pub(in crate::hunt) fn invalid_options(&self) -> Option<String> {
+        self.starts.error().filter(|_| self.record.runs > 0)
+    }
+
+    pub(in crate::hunt) fn omitted(&self) -> Vec<Omitted> {
+        if self.record.only_crash_points || self.only_surveys && self.untried.is_empty() {
+            return Vec::new();
+        }
+        let mut all = omitted(&self.field, self.pacing.times());
+        let has_ended_early = self.record.found.is_some() || self.executor.interrupted().is_some();
+        if self.field.has_kind(FaultKind::Power)
+            && !has_ended_early
+            && !self.effort.0.contains_key(crash_points::STRATEGY)
+        {
+            all.push(Omitted {
+                strategies: crash_points::STRATEGY,
+                enabled_by: "a larger --budget".to_owned(),
+            });
+        }
+        all
+    }
+
+    /// The strategies that never had a turn.
+    pub(in crate::hunt) fn without_turn(&self) -> Vec<&'static str> {
+        match self.record.only_crash_points {
+            true => Vec::new(),
+            false => self.generator.without_turn(),
+        }
+    }
+
+    /// Everything that its runs have observed, and the evidence that is missing.
+    pub(in crate::hunt) fn assessment(&self, record: &Record) -> Assessment {
+        let mut assessment = self.observed.assessment(record);
+        if self.needs_faults && record.found.is_none() && record.missing_evidence().is_none() {
+            assessment
+                .gaps
+                .extend(self.effort.gap(record.seconds, record.only_crash_points));
+        }
+        let mut limit = |name, count: u64, detail: String| {
+            if count > 0 && record.found.is_none() {
+                assessment.limits.push(Limit::of_run(name, detail, None));
+            }
+        };
+        let (runs, episodes) = (self.interrupted_runs, self.generator.steps.waiting() as u64);
+        let detail = format!(
+            "the end of the budget interrupted {} before the final reads",
+            plural(runs, "run")
+        );
+        limit("interrupted-runs", runs, detail);
+        let detail = format!(
+            "no time was left to repeat {} whose probe was not served",
+            plural(episodes, "episode")
+        );
+        limit("unserved-probes", episodes, detail);
+        assessment
+    }
+
+    pub(in crate::hunt) fn grid(&self) -> Grid {
+        let (steps, has_episodes) = (
+            &self.generator.steps,
+            self.pacing.times().has_episodes(&self.field, self.field.sizes[0]),
+        );
+        let is_selected = !self.record.only_crash_points && (!self.only_surveys || !steps.counts.is_empty());
+        match has_episodes && is_selected {
+            true => report::grid(&steps.all, &steps.counts, &self.corpus.combinations),
+            false => Grid::default(),
+        }
+    }
+
+    /// The results so far.
+    pub(in crate::hunt) fn record(&self, subject: String) -> Record {
+        Record {
+            subject,
+            seen: self.seen(),
+            crash_points: match self.only_surveys {
+                true => Vec::new(),
+                false => self.crash_points.points(),
+            },
+            ..self.record.clone()
+        }
+    }
+}
