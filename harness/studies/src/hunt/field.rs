@@ -11,6 +11,7 @@ use splitbrain_systems::{Clocks, MembershipChanges, System};
 
 use super::corruption::Corruptions;
 use super::swarm::Swarm;
+use super::throttle::Throttle;
 use super::trial::Trial;
 use crate::catalog;
 use crate::claims;
@@ -44,8 +45,7 @@ pub(super) struct Field {
     pub(super) syncs: Option<bool>,
     /// The file operations that only an election causes, once a run has recorded them.
     pub(super) election_steps: Vec<Trigger>,
-    /// The highest rate, once a run has overloaded the system.
-    pub(super) rate_limit: Option<f64>,
+    pub(super) throttle: Throttle,
 }
 
 /// What the user has narrowed down.
@@ -128,7 +128,7 @@ impl Field {
             sees_messages: is_possible(FaultKind::Hold, system, &probe),
             syncs: None,
             election_steps: Vec::new(),
-            rate_limit: None,
+            throttle: Throttle::default(),
             sees_files: is_possible(FaultKind::Power, system, &probe),
             sizes: wanted.nodes.map_or(sizes, |nodes| vec![nodes]),
         })
@@ -323,7 +323,7 @@ impl Field {
             sees_messages: true,
             syncs: None,
             election_steps: Vec::new(),
-            rate_limit: None,
+            throttle: Throttle::default(),
             sees_files: true,
         }
     }

@@ -47,9 +47,9 @@ fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omi
         .map(|it| format!("Not tried: {}; this needs {}.", it.strategies, it.enabled_by));
     // Crash points use only the first value of each option.
     let values = search.starts.untested().filter(|_| !options.crash_points);
-    let rate = search.throttle.limit.map(|limit| {
+    let rate = search.rate_limit.map(|limit| {
         format!(
-            "Runs were limited to {limit} requests per second, because at a higher rate most requests failed or found no free client."
+            "Some runs were limited to {limit} requests per second and as many keys, because at a higher rate most requests failed or found no free client."
         )
     });
     let late = Some(search.without_turn()).filter(|it| !it.is_empty());
@@ -94,7 +94,7 @@ fn publish(
         combinations: report::Covered::new(&grid),
         top_speed: search.top_speed,
         strategies: &search.effort,
-        rate_limit: search.throttle.limit,
+        rate_limit: search.rate_limit,
         omitted: search.omitted(),
         findings: &search.findings,
         swarm: &search.starts,

@@ -214,7 +214,7 @@ fn flood_rate(field: &Field) -> f64 {
 
 /// Fires when the healthy nodes have acknowledged so many writes of a flood. `None` if the clients are not visible.
 pub(super) fn until_writes(field: &Field, writes: u64, times: Times) -> Option<Trigger> {
-    let rate = flood_rate(field).min(field.rate_limit.unwrap_or(f64::MAX));
+    let rate = flood_rate(field).min(field.throttle.limit.unwrap_or(f64::MAX));
     let expected_ms = (writes as f64 * 1e3 / rate) as u64;
     (!field.is_driverless()).then(|| Trigger {
         count: Some(writes),

@@ -24,7 +24,7 @@ pub(super) struct Throttle {
     pub(super) limit: Option<f64>,
 }
 
-fn rate(trial: &Trial, field: &Field) -> Option<f64> {
+pub(super) fn rate(trial: &Trial, field: &Field) -> Option<f64> {
     match trial.load.iter().find(|(flag, _)| flag == "rate") {
         Some((_, rate)) => rate.parse().ok(),
         None => {
@@ -37,28 +37,33 @@ fn rate(trial: &Trial, field: &Field) -> Option<f64> {
     }
 }
 
-impl Throttle {
-    pub(super) fn apply(&self, trial: &mut Trial, field: &Field) {
-        // Each client is a process, which a timeout replaces. Starting those can take all CPU time.
-        if field.system.properties().driver.starts_programs() {
-            trial
-                .load
-                .retain(|(flag, _)| flag != "concurrency" && flag != "op-timeout");
-        }
-        if let Some(limit) = self.limit.filter(|limit| rate(trial, field) > Some(*limit)) {
-            trial.load.retain(|(flag, _)| flag != "rate");
-            trial.load.push(("rate".to_owned(), limit.to_string()));
-            // The final reads of many keys would take longer than the load.
-            let keys = trial
-                .load
-                .iter_mut()
-                .find(|(flag, keys)| flag == "keys" && keys.parse().ok() > Some(limit));
-            keys.into_iter().for_each(|(_, keys)| *keys = limit.to_string());
-        }
+/// Lowers the load of a run. Returns its new rate, if that has changed.
+pub(super) fn apply(trial: &mut Trial, field: &Field) -> Option<f64> {
+    // Each client is a process, which a timeout replaces. Starting those can take all CPU time.
+    if field.system.properties().driver.starts_programs() {
+        trial
+            .load
+            .retain(|(flag, _)| flag != "concurrency" && flag != "op-timeout");
     }
+    let limit = field
+        .throttle
+        .limit
+        .filter(|limit| rate(trial, field) > Some(*limit))?;
+    trial.load.retain(|(flag, _)| flag != "rate");
+    trial.load.push(("rate".to_owned(), limit.to_string()));
+    // The final reads of many keys would take longer than the load.
+    let keys = trial
+        .load
+        .iter_mut()
+        .find(|(flag, keys)| flag == "keys" && keys.parse().ok() > Some(limit));
+    keys.into_iter().for_each(|(_, keys)| *keys = limit.to_string());
+    Some(limit)
+}
 
-    pub(super) fn learn(&mut self, trial: &Trial, field: &Field, results: &RunResults) {
-        let Some((rate, share)) = rate(trial, field).zip(results.availability) else {
+impl Throttle {
+    /// Takes a run with this rate into account.
+    pub(super) fn learn(&mut self, rate: f64, results: &RunResults) {
+        let Some(share) = results.availability else {
             return;
         };
         if share >= SUSTAINED {
@@ -86,19 +91,21 @@ mod tests {
 
     #[test]
     fn the_rate_halves_after_an_overload_but_never_below_what_was_sustained() {
-        let (field, mut throttle) = (Field::unrestricted("etcd"), Throttle::default());
+        let mut field = Field::unrestricted("etcd");
         let mut run = |wanted: u32, share| {
             let mut trial = Trial {
                 load: vec![("rate".to_owned(), wanted.to_string())],
                 ..Trial::default()
             };
-            throttle.apply(&mut trial, &field);
+            let applied = apply(&mut trial, &field);
             let results = RunResults {
                 availability: Some(share),
                 ..RunResults::default()
             };
-            throttle.learn(&trial, &field, &results);
-            rate(&trial, &field).unwrap() as u32
+            let rate = rate(&trial, &field).unwrap();
+            assert_eq!(applied, (rate < wanted.into()).then_some(rate));
+            field.throttle.learn(rate, &results);
+            rate as u32
         };
         let runs = [
             (400, 0.9),

@@ -7,8 +7,8 @@ use std::time::Duration;
 use super::{Search, TRIED};
 use crate::executor::{Priority, run_command};
 use crate::failure::{Failure, Result};
-use crate::hunt::crash_points;
 use crate::hunt::trial::Trial;
+use crate::hunt::{crash_points, throttle};
 
 /// About how long a run takes beyond its load. No run starts that would exceed the budget.
 const BEYOND_LOAD: Duration = Duration::from_secs(3);
@@ -73,7 +73,8 @@ impl Search<'_> {
         }
         // A lower rate could hide what made the first run stall.
         if !self.stalls.is_exclusive() {
-            self.throttle.apply(&mut fitted, &self.field);
+            let applied = throttle::apply(&mut fitted, &self.field);
+            self.rate_limit = applied.into_iter().chain(self.rate_limit).reduce(f64::min);
         }
         self.top_speed = self.top_speed.max(speed);
         self.started += 1;

@@ -24,7 +24,7 @@ use super::record::{Found, Record};
 use super::simulator::{Caught, Simulators};
 use super::strategy::Strategy;
 use super::swarm::Starts;
-use super::throttle::Throttle;
+
 use super::trial::Trial;
 use crate::executor::capacity::Admission;
 use crate::executor::retention::{results_in, runs_in};
@@ -89,7 +89,8 @@ pub(super) struct Search<'a> {
     field: Field,
     pacing: Pacing,
     governor: Governor,
-    pub(super) throttle: Throttle,
+    /// The lowest rate to which a run was limited.
+    pub(super) rate_limit: Option<f64>,
     /// The highest speed of any run.
     pub(super) top_speed: u32,
     corpus: Corpus,
@@ -176,7 +177,7 @@ impl<'a> Search<'a> {
             started: 0,
             default_runs: Vec::new(),
             top_speed: 1,
-            throttle: Throttle::default(),
+            rate_limit: None,
             executor: Executor::new(Some(options.budget.0))?,
             admission: Admission::new(options.jobs, field.system.is_bundled()),
             field,

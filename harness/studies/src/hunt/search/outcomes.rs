@@ -17,6 +17,7 @@ use crate::hunt::observed::has_worked;
 use crate::hunt::record::{Failed, alike};
 use crate::hunt::seen::sights_of;
 use crate::hunt::swarm::with_options;
+use crate::hunt::throttle;
 use crate::hunt::trial::Trial;
 use crate::output;
 use crate::store::RunFolder;
@@ -101,9 +102,8 @@ impl Search<'_> {
         self.effort
             .add(&trial.strategy, child.duration, results, is_complete);
         self.stalls.learn(&fitted, results);
-        if !results.interrupted {
-            self.throttle.learn(&fitted, &self.field, results);
-            self.field.rate_limit = self.throttle.limit;
+        if let Some(rate) = throttle::rate(&fitted, &self.field).filter(|_| !results.interrupted) {
+            self.field.throttle.learn(rate, results);
         }
         let (coverage, file_events) = RunFolder::open(&run)
             .map(|run| sights_of(&run))
