@@ -9,7 +9,7 @@ use splitbrain_reports::results::RunResults;
 
 /// The name of the gap of a hunt that tested too little.
 pub(super) const FAULTS_TESTED: &str = "faults-tested";
-/// A hunt passes only if the effective runs together lasted this share of its time, and of that of all runs.
+/// A hunt passes only if the effective runs together lasted this share of its time, and of that of all finished runs.
 const EFFECTIVE_MIN: f64 = 0.25;
 /// It also needs this many effective runs, or one for each of these periods if it was shorter.
 const RUNS_MIN: f64 = 6.0;
@@ -27,6 +27,9 @@ pub(super) struct Totals {
     /// The real time of all runs, and of the effective ones.
     pub(super) seconds: f64,
     pub(super) effective_seconds: f64,
+    /// That of the runs that the end of the budget interrupted.
+    #[serde(skip)]
+    interrupted_seconds: f64,
 }
 
 /// By strategy.
@@ -45,6 +48,9 @@ impl Effort {
         totals.runs += 1;
         totals.faults += results.faults.len() as u64;
         totals.seconds += duration.as_secs_f64();
+        if results.interrupted {
+            totals.interrupted_seconds += duration.as_secs_f64();
+        }
         let has_served = results.ops.ok as f64 >= SUCCESSES_MIN * results.ops.total as f64;
         if is_complete && has_served && results.faults.iter().any(|fault| fault.proven) {
             totals.effective_runs += 1;
@@ -58,7 +64,7 @@ impl Effort {
         let (runs, effective) = (sum(|it| it.effective_runs as f64), sum(|it| it.effective_seconds));
         let (runs_min, total) = (
             (seconds / SECONDS_PER_RUN).floor().min(RUNS_MIN),
-            seconds.max(sum(|it| it.seconds)),
+            seconds.max(sum(|it| it.seconds - it.interrupted_seconds)),
         );
         let problem = if effective < EFFECTIVE_MIN * total {
             format!("took only {effective:.0} of {total:.0} s")
@@ -109,5 +115,25 @@ mod tests {
         assert!(!is_enough(false, 50, true, (6, 30)));
         assert!(!is_enough(true, 2, true, (6, 30)));
         assert!(!is_enough(true, 50, false, (6, 30)));
+    }
+
+    #[test]
+    fn an_interrupted_run_is_no_evidence_for_or_against_a_pass() {
+        let run = |interrupted| RunResults {
+            faults: vec![FaultRecord {
+                proven: true,
+                ..FaultRecord::default()
+            }],
+            interrupted,
+            ..RunResults::default()
+        };
+        let mut effort = Effort::default();
+        for _ in 0..8 {
+            effort.add("steps", Duration::from_secs(15), &run(true), false);
+        }
+        assert!(effort.gap(15.0, false).is_some());
+        effort.add("bursts", Duration::from_secs(7), &run(false), true);
+        assert!(effort.gap(15.0, false).is_none());
+        assert!(effort.gap(29.0, false).is_some());
     }
 }
