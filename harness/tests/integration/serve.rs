@@ -428,6 +428,27 @@ fn made_up_run(folder: &Path, name: &str, verdict: Option<RunVerdict>, shrunk_fr
 }
 
 #[test]
+fn a_hunt_without_a_failing_run_is_listed_with_its_verdict() {
+    let root = tempfile::tempdir().unwrap();
+    for (name, runs) in [("clean", 7), ("idle", 0)] {
+        let directory = root.path().join(name);
+        let record = splitbrain_studies::hunt::Record {
+            subject: name.to_owned(),
+            runs,
+            ..Default::default()
+        };
+        fs::create_dir(&directory).unwrap();
+        fs::write(directory.join("hunt.json"), json!(record).to_string()).unwrap();
+        fs::write(directory.join("hunt.html"), "").unwrap();
+    }
+    let server = Server::start(root.path());
+    for (verdict, page) in [("pass", "clean/hunt.html"), ("unknown", "idle/hunt.html")] {
+        let text = server.get(&format!("/?q={verdict}")).text();
+        assert!(text.contains("1 of 2 found") && text.contains(page), "{text}");
+    }
+}
+
+#[test]
 fn runs_are_folded_below_what_they_belong_to() {
     let root = tempfile::tempdir().unwrap();
     let at = |path: &str| root.path().join(path);

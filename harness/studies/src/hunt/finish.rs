@@ -16,7 +16,7 @@ use crate::test_file::Test;
 use crate::units::Span;
 
 /// The results, in the hunt's directory.
-const RECORD: &str = "hunt.json";
+pub(crate) const RECORD: &str = "hunt.json";
 
 /// `hunt.json`. Programs construct [`Record`], so later fields are here.
 #[derive(serde::Serialize)]

@@ -45,7 +45,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 pub use crash_points::CrashPoint;
+pub(crate) use finish::RECORD;
 pub use record::{Failed, Found, Record, Seen};
+pub(crate) use report::{Listed, PAGE};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::System;
 

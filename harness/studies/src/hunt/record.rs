@@ -128,7 +128,7 @@ impl Record {
         format!(
             "{} in {}, with {}{} and {}",
             output::plural(self.runs, "run"),
-            roughly(std::time::Duration::from_secs_f64(self.seconds)),
+            roughly(std::time::Duration::try_from_secs_f64(self.seconds).unwrap_or_default()),
             output::plural(self.faults, "fault"),
             self.failovers.map_or_else(String::new, |count| format!(
                 ", {}",

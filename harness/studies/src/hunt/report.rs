@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::hunt::{Bug, Cell, Grid, Hunt, Strategy};
 use splitbrain_reports::results::RunVerdict;
@@ -13,7 +13,7 @@ use super::findings::Finding;
 use super::record::{Found, Record};
 
 /// The page, in the hunt's directory.
-pub(super) const PAGE: &str = "hunt.html";
+pub(crate) const PAGE: &str = "hunt.html";
 
 /// The combinations of a hunt, in `hunt.json`.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -130,6 +130,48 @@ pub(super) fn bugs(directory: &Path, record: &Record, distinct: &[Finding], othe
         .collect()
 }
 
+/// Unlike a run, a hunt counts a crash as a violation.
+fn verdict(record: &Record, assessment: &Assessment) -> RunVerdict {
+    match assessment.verdict() {
+        _ if record.found.is_some() => RunVerdict::Violation,
+        RunVerdict::Pass if record.missing_evidence().is_some() => RunVerdict::Unknown,
+        verdict @ (RunVerdict::Pass | RunVerdict::Unknown) => verdict,
+        RunVerdict::HarnessError | RunVerdict::Violation => RunVerdict::Violation,
+    }
+}
+
+/// A stored hunt in the list of `serve`.
+pub(crate) struct Listed {
+    pub(crate) subject: String,
+    pub(crate) tried: String,
+    pub(crate) verdict: RunVerdict,
+    pub(crate) reason: String,
+}
+
+impl Listed {
+    pub(crate) fn parse(json: &str) -> serde_json::Result<Self> {
+        #[derive(Deserialize)]
+        struct Later {
+            #[serde(default)]
+            assessment: Assessment,
+        }
+        let (record, Later { assessment }): (Record, _) =
+            (serde_json::from_str(json)?, serde_json::from_str(json)?);
+        let found = record.found.iter().map(|it| it.reason.clone());
+        let reason = found
+            .chain(assessment.findings.iter().map(|it| it.sentence()))
+            .chain(assessment.gaps.iter().map(|it| it.detail.clone()))
+            .chain(record.missing_evidence())
+            .next();
+        Ok(Self {
+            tried: record.tried(),
+            verdict: verdict(&record, &assessment),
+            reason: reason.unwrap_or_default(),
+            subject: record.subject,
+        })
+    }
+}
+
 pub(super) fn page(
     record: &Record,
     assessment: &Assessment,
@@ -147,11 +189,7 @@ pub(super) fn page(
     let hunt = Hunt {
         subject: &record.subject,
         seed: record.seed,
-        // Unlike a run, a hunt counts a crash as a violation.
-        verdict: match assessment.verdict() {
-            verdict @ (RunVerdict::Pass | RunVerdict::Unknown) if record.found.is_none() => verdict,
-            _ => RunVerdict::Violation,
-        },
+        verdict: verdict(record, assessment),
         tried: record.tried(),
         assessment,
         bugs,

@@ -11,6 +11,7 @@ use super::files::{NOTHING, Store};
 use crate::campaign::page::Summary;
 use crate::campaign::plan::Header;
 use crate::campaign::signature;
+use crate::hunt;
 use crate::output::plural;
 use crate::utc::Utc;
 
@@ -23,6 +24,7 @@ pub(super) enum Kind {
     Run,
     Comparison,
     Campaign,
+    Hunt,
 }
 
 /// Something in the store.
@@ -63,7 +65,7 @@ impl Entry {
     pub(super) fn owns(&self, folder: &Path) -> bool {
         let within = folder.strip_prefix(&self.folder);
         match self.kind {
-            Kind::Run => within.is_ok(),
+            Kind::Run | Kind::Hunt => within.is_ok(),
             Kind::Comparison | Kind::Campaign => {
                 !self.is_of_nights && within.is_ok_and(|within| within.starts_with("runs"))
             }
@@ -83,6 +85,7 @@ pub(super) fn read(store: &Store, file: &Path, kind: Kind, changed: SystemTime) 
         Kind::Comparison => comparison(&name, &text),
         Kind::Campaign if name == PLAN => plan(&text),
         Kind::Campaign => campaign(&name, &text),
+        Kind::Hunt => hunt(&name, &text),
     };
     within.clone_into(&mut entry.folder);
     if entry.time.is_empty() {
@@ -251,6 +254,19 @@ fn campaign(name: &str, text: &Text<'_>) -> Entry {
     }
 }
 
+fn hunt(name: &str, text: &Text<'_>) -> Entry {
+    match text(name).and_then(|text| hunt::Listed::parse(&text).map_err(|error| error.to_string())) {
+        Ok(listed) => Entry {
+            about: listed.tried,
+            page: Some(hunt::PAGE.to_owned()),
+            verdict: Some(listed.verdict),
+            reason: listed.reason,
+            ..blank(Kind::Hunt, listed.subject)
+        },
+        Err(error) => unreadable(Kind::Hunt, name, &error),
+    }
+}
+
 /// A campaign that goes on, or was cut short.
 fn plan(text: &Text<'_>) -> Entry {
     let header = text(PLAN).and_then(|text| {
@@ -315,6 +331,7 @@ pub(super) fn kind_name(kind: Kind) -> &'static str {
         Kind::Run => "run",
         Kind::Comparison => "comparison",
         Kind::Campaign => "campaign",
+        Kind::Hunt => "hunt",
     }
 }
 

@@ -1,4 +1,4 @@
-//! Finds what is in the store: runs, comparisons and campaigns.
+//! Finds what is in the store: runs, comparisons, campaigns and hunts.
 
 use std::collections::HashMap;
 use std::fs;
@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use super::entry::{Entry, Kind, PLAN, read};
 use super::files::Store;
 use super::tree::Tree;
+use crate::hunt;
 
 /// How deep is looked: a campaign has its runs at `NIGHT/runs/ID/NAME/RUN`, and what `repro` adds lies two below.
 const DEPTH_MAX: usize = 9;
@@ -47,7 +48,7 @@ fn entry(
     // A run says what it is when it begins, and what it found when it ends.
     let newest = match kind {
         Kind::Run => fs::symlink_metadata(file.with_file_name("results.json")),
-        Kind::Comparison | Kind::Campaign => fs::symlink_metadata(file),
+        Kind::Comparison | Kind::Campaign | Kind::Hunt => fs::symlink_metadata(file),
     };
     let about = newest.or_else(|_| fs::symlink_metadata(file)).ok()?;
     let (changed, length) = (about.modified().ok()?, about.len());
@@ -87,6 +88,8 @@ fn walk(folder: &Path, depth: usize, tell: &mut impl FnMut(&Path, Kind) -> bool)
             _ if !kind.is_file() => continue,
             "test.json" => Kind::Run,
             "comparison.json" => Kind::Comparison,
+            // A hunt that found a run has become the directory of that run.
+            hunt::RECORD if !folder.join("test.json").exists() => Kind::Hunt,
             PLAN => {
                 plan = Some(entry.path());
                 continue;
