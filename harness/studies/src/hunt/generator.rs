@@ -267,9 +267,7 @@ impl Generator {
             true => field.workload(random),
             false => field.registers_or_any(random),
         };
-        let mut flags = load.flags(field, workload, &schedule.kinds(), observers, random);
-        let timeout = load.op_timeout(field, times).filter(|_| workload.ops.is_none());
-        flags.extend(timeout.map(|timeout| ("op-timeout".to_owned(), timeout.to_string())));
+        let flags = load.episode_flags((field, times), workload, &schedule.kinds(), observers, random);
         Some(Trial {
             nodes,
             observers,

@@ -148,9 +148,24 @@ impl Load {
         flags
     }
 
+    /// The same for a run of episodes, whose clients must follow each failover.
+    pub(super) fn episode_flags(
+        self,
+        (field, times): (&Field, Times),
+        workload: &Workload,
+        kinds: &[FaultKind],
+        observers: u16,
+        random: &mut Random,
+    ) -> Vec<(String, String)> {
+        let mut flags = self.flags(field, workload, kinds, observers, random);
+        let timeout = self.op_timeout(field, times).filter(|_| workload.ops.is_none());
+        flags.extend(timeout.map(|timeout| ("op-timeout".to_owned(), timeout.to_string())));
+        flags
+    }
+
     /// A timeout below the usual one, if the system's measured times call for it. Requests to a node that is cut off block
     /// their clients, which must be free again before a failover completes.
-    pub(super) fn op_timeout(self, field: &Field, times: Times) -> Option<Span> {
+    fn op_timeout(self, field: &Field, times: Times) -> Option<Span> {
         let of_failover_ms = match self {
             Self::Leases => times.failover_ms / 5,
             Self::Light | Self::HotKeys | Self::IdleLeases | Self::Sessions => times.failover_ms * 3 / 8,

@@ -70,9 +70,7 @@ impl Steps {
             _ => random.choose(&[Load::Light, Load::Light, Load::HotKeys]),
         };
         let workload = field.registers_or_any(random);
-        let mut flags = load.flags(field, workload, &schedule.kinds(), cluster.1, random);
-        let timeout = load.op_timeout(field, times).filter(|_| workload.ops.is_none());
-        flags.extend(timeout.map(|timeout| ("op-timeout".to_owned(), timeout.to_string())));
+        let flags = load.episode_flags((field, times), workload, &schedule.kinds(), cluster.1, random);
         Some(Trial {
             nodes: cluster.0,
             observers: cluster.1,
