@@ -34,6 +34,8 @@ pub(super) enum State {
     Rollback,
     /// All nodes restart.
     ColdStart,
+    /// A leader regains the quorum that it has lost, with writes that no other node has.
+    QuorumLoss,
     /// A membership change, an administrative action or an upgrade.
     Change(FaultVariant),
 }
@@ -58,6 +60,7 @@ impl State {
                 properties.has_leader && has_any(&[Partition, Hold]),
             ),
             (Self::ColdStart, can_crash),
+            (Self::QuorumLoss, properties.has_leader),
         ];
         let changes = [Membership, Upgrade]
             .into_iter()
@@ -100,6 +103,7 @@ impl fmt::Display for State {
             Self::Snapshot => "snapshot",
             Self::Rollback => "rollback",
             Self::ColdStart => "cold-start",
+            Self::QuorumLoss => "quorum-loss",
             Self::Change(variant) => return write!(f, "{}:{}", variant.kind(), variant.name()),
         })
     }

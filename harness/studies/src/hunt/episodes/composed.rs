@@ -6,7 +6,8 @@ use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{EventKind, FaultKind, FaultVariant, FileOp, Schedule, Trigger};
 
 use super::{
-    BEFORE_SYNC, Episodes, ISOLATE, KILL, OUTAGES, PARTITION, POWER, RESPONSE_MS, SETTLE_MS, aimed, now, nth,
+    BEFORE_SYNC, Episodes, ISOLATE, KILL, OUTAGES, PARTITION, PAUSE, POWER, RESPONSE_MS, SETTLE_MS, aimed,
+    now, nth,
 };
 use crate::hunt::combinations::{Combination, Participant, State};
 use crate::hunt::loads::{MISSED_WRITES, until_writes};
@@ -128,6 +129,18 @@ impl Episodes<'_> {
                 self.script.wait(SETTLE_MS);
             }
             State::ColdStart => _ = self.restart(NodeSet::All, served)?,
+            State::QuorumLoss => {
+                // A hold would deliver the leader's writes as late messages.
+                let mut outages = [KILL, PARTITION, POWER, ISOLATE, PAUSE];
+                outages[..3].rotate_left(self.random.below(3) as usize);
+                let count = self.minority() + 1;
+                provoked.out =
+                    self.remove_several(count, &outages, served, |_| "healthy follower".to_owned());
+                (provoked.out.len() == usize::from(count)).then_some(())?;
+                self.script.wait(3 * self.script.times.failover_ms);
+                let returning = provoked.out.split_off(uninvolved.into());
+                self.heal_all(&returning);
+            }
             State::Recovery | State::CatchUp | State::Snapshot | State::Rollback => {
                 // A hold would deliver the missed writes as late messages.
                 let (variants, at_leader) = match state {
@@ -174,7 +187,7 @@ impl Episodes<'_> {
         };
         let event = self.protocol_event();
         let mut at = match combination.state {
-            State::Election | State::ColdStart => {
+            State::Election | State::ColdStart | State::QuorumLoss => {
                 let count = 1 + self.random.below(4);
                 self.mostly_nth_sync(count, event, &on)
             }
