@@ -77,8 +77,15 @@ impl Episodes<'_> {
             true => self.during(combination, performer),
             false => self.after(combination, performer),
         };
-        let fault = self.inject(&[variant], at)?;
+        let mut fault = self.inject(&[variant], at)?;
         let is_crash = [FaultKind::Kill, FaultKind::Power, FaultKind::TornWrite].contains(&variant.kind());
+        if is_crash && combination.is_during && combination.participant == Participant::Node && self.one_in(3)
+        {
+            // The node resumes the step from what it has recovered, and crashes in it again.
+            self.script.heal(Some(fault));
+            let at = self.during(combination, Some(fault));
+            fault = self.inject(&[variant], at)?;
+        }
         let (target, at) = if combination.participant == Participant::Cluster {
             self.script.wait(if is_crash {
                 0
