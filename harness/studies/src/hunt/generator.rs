@@ -12,7 +12,7 @@ use super::loads::Load;
 use super::pacing::Times;
 use super::pairs::Pairs;
 use super::steps::Steps;
-use super::strategy::Strategy;
+use super::strategy::{Focus, Strategy};
 use super::trial::Trial;
 use crate::catalog;
 use crate::workload::{Random, Workload};
@@ -88,12 +88,18 @@ impl Generator {
                 strategy = Strategy::Episodes(Shape::ForgottenLease);
             }
         }
+        if matches!(strategy, Strategy::Episodes(Shape::InterruptedChange))
+            && !(field.has_kind(FaultKind::Membership) && field.has_kind(FaultKind::Hold))
+        {
+            strategy = Strategy::Steps(Focus::CHANGES);
+        }
         let trial = match strategy {
             Strategy::Episodes(shape) => self.episodes(shape, field, times, (load_ms, left_ms)),
-            Strategy::Steps => {
+            Strategy::Steps(focus) => {
                 let load_ms = (2 * load_ms).max(FAILOVERS * times.failover_ms).min(left_ms);
                 (self.steps).next(
                     (field, times),
+                    focus,
                     &mut corpus.combinations,
                     load_ms,
                     &mut self.random,
@@ -226,10 +232,8 @@ impl Generator {
         }
         match shape {
             Shape::LeaseRace => kinds.push(Drift),
-            Shape::InterruptedChange if field.has_kind(Membership) && random.below(4) > 0 => {
-                kinds.push(Membership);
-            }
-            Shape::DeposedLeader | Shape::InterruptedChange => kinds.extend([Action, Upgrade]),
+            Shape::InterruptedChange => kinds.push(Membership),
+            Shape::DeposedLeader => kinds.extend([Action, Upgrade]),
             Shape::ContestedElection if kinds.contains(&Power) => kinds.push(FaultKind::SlowDisk),
             Shape::Chain => kinds.extend(field.swarm(random)),
             _ => {}
@@ -238,7 +242,7 @@ impl Generator {
         // In the smallest cluster, the Nth event is most often the same step of the protocol.
         let (nodes, observers) = match shape {
             Shape::InterruptedChange => (field.sizes[0], field.cluster(&kinds, random).1),
-            Shape::RelayedCatchUp => (*field.sizes.iter().max()?, 0),
+
             Shape::Rotation | Shape::Chain if random.below(2) == 0 => field.cluster(&kinds, random),
             _ => (field.sizes[0], 0),
         };
@@ -249,7 +253,7 @@ impl Generator {
             }
             Shape::ForgottenLease => Load::IdleLeases,
             Shape::DeposedLeader | Shape::ReelectedLeader => Load::HotKeys,
-            Shape::LaggingNode => Load::Flood,
+
             Shape::Rotation | Shape::LateMessage | Shape::Chain if random.below(5) == 0 => Load::HotKeys,
             _ => Load::Light,
         };
@@ -372,7 +376,7 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::hunt::seen::tests::sight;
-    use crate::hunt::strategy::rotation;
+    use crate::hunt::strategy::{rotation, turns};
     use crate::options::TestOptions;
 
     /// Checks that `run` accepts each generated run, and returns their strategies.
@@ -422,6 +426,22 @@ mod tests {
                 strategies(&Field::unrestricted(system), 48).contains("chain"),
                 "{system}"
             );
+        }
+    }
+
+    #[test]
+    fn released_names_still_select_their_episodes() {
+        let mut field = Field::unrestricted("etcd");
+        field.kinds.retain(|(kind, _)| *kind != FaultKind::Membership);
+        for (name, state) in [
+            ("lagging-node", "snapshot"),
+            ("relayed-catch-up", "catch-up"),
+            ("interrupted-change", "action:"),
+        ] {
+            let mut generator = Generator::new(1, &field, turns(&[name.to_owned()]).unwrap());
+            let trial = generator.next(&field, &mut Corpus::new("test"), Times::FAST, 9_000);
+            assert_eq!(trial.strategy, name);
+            assert!(trial.planned[0].combination.state.to_string().starts_with(state));
         }
     }
 

@@ -34,10 +34,6 @@ impl Script {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.faults.is_empty()
-    }
-
     pub(super) fn len(&self) -> usize {
         self.faults.len()
     }

@@ -10,6 +10,7 @@ use super::episodes::{Episodes, Planned};
 use super::field::Field;
 use super::loads::Load;
 use super::pacing::Times;
+use super::strategy::Focus;
 use super::trial::Trial;
 use crate::shrink::REST_MS;
 use crate::workload::Random;
@@ -42,6 +43,7 @@ impl Steps {
     pub(super) fn next(
         &mut self,
         (field, times): (&Field, Times),
+        focus: Focus,
         known: &mut Counts,
         load_ms: u64,
         random: &mut Random,
@@ -49,7 +51,8 @@ impl Steps {
         if !times.has_episodes(field, field.sizes[0]) || field.is_driverless() && !field.sees_messages {
             return None;
         }
-        let state = known.draw(field, &self.all, random)?.state;
+        let included = Vec::from_iter(self.all.iter().copied().filter(|it| (focus.includes)(it.state)));
+        let state = known.draw(field, &included, random)?.state;
         let among = Vec::from_iter(self.all.iter().copied().filter(|it| it.state == state));
         let kinds = Vec::from_iter(field.kinds.iter().map(|(kind, _)| *kind));
         let cluster = match state {
@@ -159,6 +162,7 @@ mod tests {
         let trial = steps
             .next(
                 (&field, Times::FAST),
+                Focus::ALL,
                 &mut known,
                 30_000,
                 &mut Random::new(1, "steps"),

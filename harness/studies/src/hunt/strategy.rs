@@ -1,5 +1,6 @@
 //! The strategies of a hunt, and the order in which they take turns.
 
+use super::combinations::State;
 use super::episodes::Shape;
 use crate::failure::{Failure, Result};
 use crate::names;
@@ -8,7 +9,7 @@ use crate::names;
 #[derive(Clone, Copy)]
 pub(super) enum Strategy {
     /// Episodes that are composed of a state, a fault and a probe.
-    Steps,
+    Steps(Focus),
     Episodes(Shape),
     /// Timed faults. Each workload gets one such run first.
     Bursts,
@@ -19,6 +20,36 @@ pub(super) enum Strategy {
     Contention,
     /// Faults at the messages that earlier runs have logged.
     Pairs,
+}
+
+/// The states from which composed episodes are drawn.
+#[derive(Clone, Copy)]
+pub(super) struct Focus {
+    name: &'static str,
+    pub(super) includes: fn(State) -> bool,
+}
+
+impl Focus {
+    pub(super) const ALL: Self = Self {
+        name: "steps",
+        includes: |_| true,
+    };
+    /// For a system without a spare node that could join.
+    pub(super) const CHANGES: Self = Self {
+        name: "interrupted-change",
+        includes: |state| matches!(state, State::Change(_)),
+    };
+    /// These names were released for episodes of their own.
+    const RELEASED: [Self; 2] = [
+        Self {
+            name: "lagging-node",
+            includes: |state| state == State::Snapshot,
+        },
+        Self {
+            name: "relayed-catch-up",
+            includes: |state| state == State::CatchUp,
+        },
+    ];
 }
 
 /// The strategies with timed faults or none. Bursts are listed twice, because they also try each workload.
@@ -42,9 +73,9 @@ pub(super) fn rotation() -> Vec<Strategy> {
         [
             TIMED[round % TIMED.len()],
             other(2 * round),
-            Strategy::Steps,
+            Strategy::Steps(Focus::ALL),
             other(2 * round + 1),
-            Strategy::Steps,
+            Strategy::Steps(Focus::ALL),
         ]
     };
     (0..TIMED.len() * others.len()).flat_map(round).collect()
@@ -65,11 +96,10 @@ impl Strategy {
             Self::Episodes(Shape::ForgottenLease) => "forgotten-lease",
             Self::Episodes(Shape::ReelectedLeader) => "reelected-leader",
             Self::Episodes(Shape::LateMessage) => "late-message",
-            Self::Episodes(Shape::LaggingNode) => "lagging-node",
-            Self::Episodes(Shape::RelayedCatchUp) => "relayed-catch-up",
+
             Self::Episodes(Shape::InterruptedChange) => "interrupted-change",
             Self::Episodes(Shape::Chain) => "chain",
-            Self::Steps => "steps",
+            Self::Steps(focus) => focus.name,
             Self::Bursts => "bursts",
             Self::Mutation => "mutation",
             Self::Crashes => "crashes",
@@ -89,6 +119,7 @@ pub(super) fn turns(wanted: &[String]) -> Result<Vec<Strategy>> {
         return Err(Failure::Usage(message.to_owned()));
     }
     let mut all = rotation();
+    all.extend(Focus::RELEASED.map(Strategy::Steps));
     all.sort_by_key(|it| it.name());
     all.dedup_by_key(|it| it.name());
     let find = |name: &String| names::find("strategy", name, &all, |it| it.name()).copied();

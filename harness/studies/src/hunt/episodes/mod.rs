@@ -51,24 +51,21 @@ pub(super) enum Shape {
     ForgottenLease,
     LateMessage,
     ReelectedLeader,
-    LaggingNode,
-    RelayedCatchUp,
+
     InterruptedChange,
     Chain,
 }
 
 impl Shape {
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 10] = [
         Self::Rotation,
         Self::DeposedLeader,
         Self::ShortTerms,
-        Self::LaggingNode,
         Self::ContestedElection,
         Self::InterruptedChange,
         Self::LeaseRace,
         Self::LateMessage,
         Self::ReelectedLeader,
-        Self::RelayedCatchUp,
         Self::Chain,
         Self::ForgottenLease,
     ];
@@ -153,8 +150,7 @@ impl<'a> Episodes<'a> {
                 Shape::ForgottenLease => self.forgotten_lease(),
                 Shape::ReelectedLeader => self.reelected_leader(),
                 Shape::LateMessage => self.late_message(),
-                Shape::LaggingNode => self.lagging_node(),
-                Shape::RelayedCatchUp => self.relayed_catch_up(),
+
                 Shape::InterruptedChange => self.interrupted_change(),
                 Shape::Chain => self.chain(),
             }?;

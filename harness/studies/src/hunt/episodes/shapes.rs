@@ -2,14 +2,13 @@
 
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{
-    DriftVariant, EventKind, FaultKind, FaultVariant, FileOp, MembershipVariant, Trigger,
+    DriftVariant, EventKind, FaultKind, FaultVariant, MembershipVariant, Trigger,
 };
 
 use super::{
     AFTER_SYNC, BEFORE_SYNC, Episodes, HOLD_CONNECTION, HOLD_INCOMING, HOLD_LINK, HOLD_OUTGOING, ISOLATE,
-    KILL, PARTITION, PAUSE, RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
+    PAUSE, RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
 };
-use crate::hunt::loads::{MISSED_WRITES, until_writes};
 
 /// How the node that is out of the cluster changes in a rotation.
 #[derive(Clone, Copy)]
@@ -264,98 +263,18 @@ impl Episodes<'_> {
         self.conclude(out)
     }
 
-    /// Lets a node fall far behind, and crashes it while it catches up or soon afterwards. It may then have to form a quorum.
-    pub(super) fn lagging_node(&mut self) -> Option<()> {
-        let (at_leader, outage) = (self.one_in(3), self.random.choose(&[KILL, KILL, PARTITION]));
-        let at = self.served_by(at_leader);
-        let out = self.remove(outage, at)?;
-        let writes = self
-            .random
-            .choose(&[MISSED_WRITES / 3, MISSED_WRITES / 2, MISSED_WRITES]);
-        match until_writes(self.field, writes, self.script.times) {
-            Some(until) => self.script.heal_at(Some(out), until),
-            None => {
-                self.script.wait(2_000 + self.script.times.failover_ms);
-                self.script.heal(Some(out));
-            }
-        }
-        let (rename, unlink) = (
-            EventKind::After(FileOp::Rename),
-            EventKind::Before(FileOp::Unlink),
-        );
-        let served = self.served().event;
-        let event = self.random.choose(&[
-            BEFORE_SYNC,
-            AFTER_SYNC,
-            rename,
-            unlink,
-            unlink,
-            served,
-            served,
-            served,
-        ]);
-        let at = match self.event_or_message(event) {
-            event if event == served => aimed(nth(400, served, "healthy"), "previous"),
-            // These replace a snapshot or a log, and are rare.
-            event if event == rename => nth(1 + self.random.below(2), event, "healthy"),
-            event if event == unlink => nth(1, event, "healthy"),
-            event => self.any(event, "previous"),
-        };
-        let nodes = self.random.choose(&[NodeSet::One, NodeSet::One, NodeSet::All]);
-        self.restart(nodes, at);
-        if nodes == NodeSet::One && self.one_in(2) {
-            let out = self.remove(KILL, now("others"))?;
-            self.heal_when_served(out);
-        }
-        Some(())
-    }
-
-    /// Two nodes fall behind. One catches up and may become the leader, from which the other must then catch up. It passes on
-    /// what it has received by synchronization, instead of by ordinary replication.
-    pub(super) fn relayed_catch_up(&mut self) -> Option<()> {
-        (self.nodes >= 5).then_some(())?;
-        let (at, served) = (self.served_by(false), self.served().event);
-        let last = self.inject(&[PARTITION, KILL], at)?;
-        let first = self.inject(
-            &[KILL, PARTITION],
-            aimed(nth(10, served, "healthy"), "healthy follower"),
-        )?;
-        self.script.heal_at(Some(first), nth(30, served, "healthy"));
-        self.script.wait(self.script.times.start_ms);
-        let leader = self.inject(&[KILL, PAUSE], aimed(nth(10, served, "previous"), self.leader()))?;
-        self.heal_when_served(last);
-        self.script.wait(self.script.times.failover_ms);
-        self.script.heal(Some(leader));
-        Some(())
-    }
-
-    /// Splits the cluster or crashes a node in the middle of a membership change, an administrative action or an upgrade.
+    /// Replaces a member while the leader reaches only the node that joins, so that the old members never learn of the change.
     pub(super) fn interrupted_change(&mut self) -> Option<()> {
-        let served = self.served();
-        if self.kinds.contains(&FaultKind::Membership)
-            && self.kinds.contains(&FaultKind::Hold)
-            && (self.script.is_empty() || self.one_in(2))
-        {
-            // Only an unused spare joins within an election timeout, so this comes first.
-            // The leader reaches only the node that joins, and the old members never learn of the change.
-            let leader = self.inject(&[ISOLATE], aimed(served, self.leader()));
-            let members = self.inject(&[ISOLATE], now("others"));
-            self.script.heal(leader);
-            self.inject(
-                &[FaultVariant::Membership(MembershipVariant::Replace)],
-                now("any"),
-            )?;
-            self.script.wait(2 * self.script.times.failover_ms);
-            self.script.heal(members);
-        } else {
-            let changes = [FaultKind::Membership, FaultKind::Action, FaultKind::Upgrade];
-            self.inject_any(&|it| changes.contains(&it.kind()), served)?;
-            let (event, outage) = (self.protocol_event(), self.outage());
-            let on = self.random.choose(&["previous", "healthy"]);
-            let at = self.any(event, on);
-            let out = self.remove(outage, at)?;
-            self.heal_when_served(out);
-        }
+        let at = self.served_by(true);
+        let leader = self.inject(&[ISOLATE], at)?;
+        let members = self.inject(&[ISOLATE], now("others"));
+        self.script.heal(Some(leader));
+        self.inject(
+            &[FaultVariant::Membership(MembershipVariant::Replace)],
+            now("any"),
+        )?;
+        self.script.wait(2 * self.script.times.failover_ms);
+        self.script.heal(members);
         self.script.wait(3 * SETTLE_MS);
         Some(())
     }
