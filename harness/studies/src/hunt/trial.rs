@@ -67,7 +67,8 @@ impl Trial {
     pub(super) fn limit_waits(&mut self, limit_ms: u64) {
         let mut waits_ms = 0;
         let fits = |fault: &&ScheduledFault| {
-            waits_ms += fault.triggers().map(Trigger::wait_ms).sum::<u64>() / 2;
+            let awaited = fault.triggers().filter(|it| it.event != EventKind::Now);
+            waits_ms += awaited.map(Trigger::wait_ms).sum::<u64>() / 2;
             waits_ms == 0 || fault.stop_ms + waits_ms <= limit_ms
         };
         let events = &mut self.schedule.events;
@@ -96,5 +97,33 @@ impl Trial {
             arguments.push(format!("--schedule={}", faults.display()));
         }
         Ok(arguments)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_nemesis::node::NodeSet;
+    use splitbrain_nemesis::schedule::FaultVariant;
+
+    use super::*;
+
+    #[test]
+    fn only_triggers_that_wait_count_against_the_time_of_a_run() {
+        let kept = |event| {
+            let kill = |second: u64| ScheduledFault {
+                at: Some(Box::new(Trigger::new(event, "any"))),
+                ..ScheduledFault::new(
+                    FaultVariant::Kill(NodeSet::One),
+                    second * 1_000,
+                    second * 1_000 + 500,
+                    0,
+                )
+            };
+            let mut trial = Trial::default();
+            trial.schedule.events = (0..10).map(kill).collect();
+            trial.limit_waits(20_000);
+            trial.schedule.events.len()
+        };
+        assert_eq!([EventKind::Now, EventKind::Ack].map(kept), [10, 3]);
     }
 }
