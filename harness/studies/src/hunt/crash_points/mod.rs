@@ -30,8 +30,8 @@ const EVERY: u64 = 4;
 /// A system that starts within this time gets its first such run as late as a bundled one. That run saturates the CPUs,
 /// which would delay the first turn of all other strategies.
 pub(super) const QUICK_START_MS: u64 = 1_500;
-/// Crash points lose their turn while they have had more than this share of all load. Their runs are long if nodes start slowly.
-const SHARE_MAX: f64 = 1.0 / 3.0;
+/// Crash points lose their turn while they have had more than this share of the CPU time. Their runs are long and heavy.
+const SHARE_MAX: f64 = 0.25;
 const STEADY: &str = "steady";
 const ELECTION: &str = "election";
 const SNAPSHOT: &str = "snapshot";
@@ -104,8 +104,8 @@ pub(super) struct CrashPoints {
     random: Random,
     /// Every so many runs are theirs.
     every: u64,
-    /// The total duration of the load of those runs.
-    pub(super) load_seconds: f64,
+    /// The CPU time of those runs.
+    pub(super) cpu_seconds: f64,
 }
 
 impl CrashPoints {
@@ -117,7 +117,7 @@ impl CrashPoints {
             } else {
                 EVERY
             },
-            load_seconds: 0.0,
+            cpu_seconds: 0.0,
             points: Vec::new(),
             coincidences: BTreeSet::new(),
             surveys: 0,
@@ -170,13 +170,14 @@ impl CrashPoints {
         !self.waiting.is_empty() || self.points.is_empty() && self.surveys < ATTEMPTS_MAX
     }
 
-    /// Whether it is their turn, after a hunt has `started` so many runs with this total load. If they `can_wait`, their
+    /// Whether it is their turn, after a hunt has `started` so many runs, and the finished ones have used this CPU time. If they `can_wait`, their
     /// first turn is as late as for a bundled system.
-    pub(super) fn is_due(&self, started: u64, load_seconds: f64, can_wait: bool) -> bool {
+    pub(super) fn is_due(&self, started: u64, cpu_seconds: f64, can_wait: bool) -> bool {
         let turn = started + 1;
         turn.is_multiple_of(self.every)
             && (turn >= EVERY_BUNDLED || !can_wait)
-            && self.load_seconds <= SHARE_MAX * load_seconds
+            // The cost of a run in progress is not known yet.
+&& self.running.is_empty() && self.cpu_seconds <= SHARE_MAX * cpu_seconds
     }
 
     /// The next run; `None` if there is none now.

@@ -139,9 +139,7 @@ impl Search<'_> {
         }
         let can_wait = self.pacing.times().start_ms < crash_points::QUICK_START_MS && !self.only_surveys;
         let is_due = self.record.only_crash_points
-            || self
-                .crash_points
-                .is_due(self.started, self.record.load_seconds, can_wait);
+            || self.crash_points.is_due(self.started, self.cpu_seconds, can_wait);
         let left_ms = left.as_millis() as u64;
         let times = crash_points::affordable(self.pacing.times(), left_ms);
         let needs_ms = crash_points::run_ms(times)

@@ -107,6 +107,8 @@ pub(super) struct Search<'a> {
     pub(super) untried: Vec<&'static str>,
     stalls: Stalls<Trial>,
     pub(super) starts: Starts,
+    /// The CPU time of the runs that have finished.
+    cpu_seconds: f64,
     /// The number of runs that were started.
     started: u64,
     /// Which of them, counted from 1, had the defaults of `run`.
@@ -174,6 +176,7 @@ impl<'a> Search<'a> {
             untried,
             stalls: Stalls::default(),
             starts: Starts::new(&field.varied),
+            cpu_seconds: 0.0,
             started: 0,
             default_runs: Vec::new(),
             top_speed: 1,

@@ -7,6 +7,7 @@ use std::time::Instant;
 use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 
 use super::{REFUSED_MAX, Search, TRIED};
+use crate::executor::capacity::children_cpu_seconds;
 use crate::executor::child::last_lines;
 use crate::executor::retention::{prune, remove};
 use crate::executor::{Finished, Stored};
@@ -31,6 +32,9 @@ impl Search<'_> {
     pub(super) fn take(&mut self, [trial, fitted]: [Trial; 2], child: &Finished) -> Result<bool> {
         let output = &child.output;
         let _ = fs::remove_file(self.faults(&trial));
+        // The kernel reports only the sum, so runs that end at the same moment may be charged for each other.
+        let cpu_seconds = children_cpu_seconds() - self.cpu_seconds;
+        self.cpu_seconds += cpu_seconds;
         let stored = child.stored();
         let acceleration = stored.as_ref().and_then(|it| {
             let faster = it.faster_run.as_ref().map(|run| &run.acceleration);
@@ -132,7 +136,7 @@ impl Search<'_> {
             .crash_points
             .learn(trial.seed, faults, &file_events, is_complete);
         if is_systematic {
-            self.crash_points.load_seconds += results.load_seconds;
+            self.crash_points.cpu_seconds += cpu_seconds;
             self.field.election_steps = self.crash_points.election_steps();
         }
         if self.is_guided && !is_systematic {
