@@ -82,6 +82,10 @@ impl State {
         possible.map(|(state, _)| state).collect()
     }
 
+    pub(super) fn changes_members(self) -> bool {
+        matches!(self, Self::Change(change) if change.kind() == FaultKind::Membership)
+    }
+
     /// How many states share its weight. All actions together count as one state, and so do all membership changes.
     fn siblings(self, field: &Field) -> u64 {
         let count = match self {

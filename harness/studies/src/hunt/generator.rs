@@ -96,7 +96,8 @@ impl Generator {
         let trial = match strategy {
             Strategy::Episodes(shape) => self.episodes(shape, field, times, (load_ms, left_ms)),
             Strategy::Steps(focus) => {
-                let load_ms = (2 * load_ms).max(FAILOVERS * times.failover_ms).min(left_ms);
+                let factor = if self.turn > SHORT_TURNS { 3 } else { 2 };
+                let load_ms = (factor * load_ms).max(FAILOVERS * times.failover_ms).min(left_ms);
                 (self.steps).next(
                     (field, times),
                     focus,

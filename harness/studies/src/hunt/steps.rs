@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use splitbrain_nemesis::schedule::{FaultKind, Schedule};
+use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_reports::results::FaultRecord;
 
 use super::combinations::{Combination, Counts, NODES_MIN, State};
@@ -39,7 +39,7 @@ impl Steps {
         }
     }
 
-    /// A run of about `load_ms`. Its episodes share one state, because that decides the load and the cluster.
+    /// A run of about `load_ms`. The state of its first episode decides the load and the cluster.
     pub(super) fn next(
         &mut self,
         (field, times): (&Field, Times),
@@ -52,19 +52,30 @@ impl Steps {
             return None;
         }
         let included = Vec::from_iter(self.all.iter().copied().filter(|it| (focus.includes)(it.state)));
-        let state = known.draw(field, &included, random)?.state;
-        let among = Vec::from_iter(self.all.iter().copied().filter(|it| it.state == state));
+        let first = known.draw(field, &included, random)?;
+        let state = first.state;
         let kinds = Vec::from_iter(field.kinds.iter().map(|(kind, _)| *kind));
-        let cluster = match state {
-            State::Change(change) if change.kind() == FaultKind::Membership => {
-                (field.sizes[0], field.cluster(&kinds, random).1)
-            }
-            _ => (random.choose(&field.sizes).max(field.sizes[0]), 0),
+        let cluster = match state.changes_members() {
+            true => (field.sizes[0], field.cluster(&kinds, random).1),
+            false => (random.choose(&field.sizes).max(field.sizes[0]), 0),
         };
+        // Each episode leaves its traces in the logs and snapshots of the next, so their states vary. Only some runs pay for
+        // a flood of writes or a spare node.
+        let fits = |it: &Combination| match it.state {
+            State::Snapshot => state == State::Snapshot,
+            other => !other.changes_members() || state.changes_members(),
+        };
+        let mixed = Vec::from_iter(included.iter().copied().filter(fits));
+        let same = Vec::from_iter(included.iter().copied().filter(|it| it.state == state));
+        let (mut first, is_costly) = (Some(first), state == State::Snapshot || state.changes_members());
         let draw = |random: &mut Random| {
-            known
-                .draw(field, &among, random)
-                .inspect(|it| known.add_attempt(*it))
+            let among = if is_costly && random.below(3) > 0 {
+                &same
+            } else {
+                &mixed
+            };
+            let drawn = first.take().or_else(|| known.draw(field, among, random));
+            drawn.inspect(|it| known.add_attempt(*it))
         };
         let (schedule, load_ms, planned) =
             Episodes::new(field, &kinds, cluster, times, random).compose(draw, load_ms)?;
