@@ -14,6 +14,8 @@ use crate::workload::Random;
 pub(super) const NODES_MIN: u16 = 3;
 /// The weight of a combination falls as much for one test as for this many attempts that missed it.
 const ATTEMPTS_PER_TEST: u64 = 3;
+/// A fault that only degrades its target seldom interrupts a step, so the others are this many times as likely.
+const INTERRUPTION_FACTOR: u32 = 3;
 /// It keeps the weights integers.
 const SCALE: u64 = 1 << 20;
 
@@ -172,6 +174,11 @@ impl Combination {
         variants
     }
 
+    fn interrupts(self) -> bool {
+        use FaultKind::{Action, Hold, Kill, Partition, Pause, Power, TornWrite};
+        [Action, Hold, Kill, Partition, Pause, Power, TornWrite].contains(&self.fault)
+    }
+
     /// Its name in a corpus.
     fn key(self) -> String {
         let participant = ["node", "peer", "cluster"][self.participant as usize];
@@ -225,6 +232,7 @@ impl Counts {
                 .iter()
                 .find(|(kind, _)| *kind == it.fault)
                 .map_or(0, |it| it.1);
+            let of_fault = of_fault * if it.interrupts() { INTERRUPTION_FACTOR } else { 1 };
             let uses = 1 + u64::from(attempts) + ATTEMPTS_PER_TEST * u64::from(tests);
             (SCALE * u64::from(of_fault) / it.state.siblings(field) / uses.saturating_mul(uses)).max(1)
         };
