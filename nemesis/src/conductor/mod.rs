@@ -54,7 +54,8 @@ pub enum Event {
         trigger: Option<String>,
     },
     /// A trigger did not fire, or it fired but its fault did not take effect at that event. If the trigger did not
-    /// fire, a fault that it was to start is skipped, and a fault that it was to end is healed.
+    /// fire, a fault that it was to start is skipped, and a fault that it was to end is healed. After a trigger with
+    /// `each`, all remaining faults are skipped.
     Missed {
         /// The fault's number in the schedule.
         id: u32,
@@ -86,7 +87,7 @@ pub enum Event {
 /// The outcome of a schedule that was executed without an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conducted {
-    /// Whether a stop request ended the schedule early.
+    /// Whether a stop request, or a missed trigger with `each`, ended the schedule early.
     pub interrupted: bool,
     /// The nodes that are still down, because a fault caused damage that cannot be reverted.
     pub kept_down: Vec<Node>,
@@ -187,6 +188,9 @@ pub fn conduct_holding(
         armed: None,
         wants_roles: false,
     };
+    if schedule.triggers().any(Trigger::awaits_each) {
+        arena.network.events().collect_servers();
+    }
     let is_hold = |fault: &ScheduledFault| fault.variant.kind() == FaultKind::Hold;
     let needs_messages =
         schedule.events.iter().any(is_hold) || schedule.triggers().any(|it| it.event.is_message());

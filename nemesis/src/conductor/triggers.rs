@@ -29,7 +29,7 @@ impl<'a> Conductor<'a> {
         }
         let selection = self.selection();
         let [Some(nodes), Some(peers)] =
-            [&trigger.on, &trigger.peer].map(|text| selection.select(text.as_deref()))
+            [trigger.selectors(), trigger.peer.as_deref()].map(|text| selection.select(text))
         else {
             return Ok(());
         };
@@ -90,11 +90,17 @@ impl<'a> Conductor<'a> {
     fn missed(&self, trigger: &Trigger, seen: u64) -> String {
         let cause = match (&self.armed, seen) {
             (None, _) => "no leader was known".to_owned(),
+            (_, seen) if trigger.awaits_each() => format!("only {seen} of the nodes acknowledged an update"),
             (_, 0) => "there was no such event".to_owned(),
             (_, seen) => format!("there were {seen} of {} such events", trigger.count.unwrap_or(1)),
         };
+        let consequence = if trigger.awaits_each() {
+            "; the remaining faults were skipped"
+        } else {
+            ""
+        };
         format!(
-            "its trigger ({trigger}) did not fire within {} ms, because {cause}",
+            "its trigger ({trigger}) did not fire within {} ms, because {cause}{consequence}",
             trigger.wait_ms()
         )
     }
@@ -120,12 +126,13 @@ impl<'a> Conductor<'a> {
         (self.clock)().saturating_add(trigger.wait_ms().saturating_mul(1_000_000))
     }
 
-    /// Injects a fault at its trigger, or skips it if that does not fire. Returns whether a stop was requested.
+    /// Injects a fault at its trigger, or skips it if that does not fire. Returns whether the schedule must end.
     pub(super) fn start_at(&mut self, index: usize, trigger: &'a Trigger) -> Result<bool, ConductError> {
         let ScheduledFault { id, start_ms, .. } = *self.parts[index].event;
         let deadline_ns = self.deadline_ns(trigger);
         let missed = match self.await_trigger(trigger)? {
             Awaited::Interrupted => return Ok(true),
+            Awaited::Missed(reason) if trigger.awaits_each() => return Ok(self.give_up(id, reason)),
             Awaited::Missed(reason) => {
                 self.parts[index].state = PartState::Healed;
                 Some(reason)
@@ -176,12 +183,13 @@ impl<'a> Conductor<'a> {
         Ok(Some(cause))
     }
 
-    /// Waits for the trigger that ends a fault. Returns whether a stop was requested.
+    /// Waits for the trigger that ends a fault. Returns whether the schedule must end.
     pub(super) fn await_end(&mut self, index: usize, trigger: &'a Trigger) -> Result<bool, ConductError> {
         let ScheduledFault { id, stop_ms, .. } = *self.parts[index].event;
         self.healed_by_ms = stop_ms.saturating_sub(1);
         match self.await_trigger(trigger)? {
             Awaited::Interrupted => return Ok(true),
+            Awaited::Missed(reason) if trigger.awaits_each() => return Ok(self.give_up(id, reason)),
             Awaited::Missed(reason) => (self.sink)(Event::Missed { id, reason }),
             Awaited::Fired(fired) => {
                 self.arena.network.events().release();
@@ -192,6 +200,12 @@ impl<'a> Conductor<'a> {
         self.healed_by_ms = stop_ms;
         self.resume_at(stop_ms);
         Ok(false)
+    }
+
+    /// Ends the schedule as a stop request does. A later fault might restore the service, and so hide that it was lost.
+    fn give_up(&mut self, id: u32, reason: String) -> bool {
+        (self.sink)(Event::Missed { id, reason });
+        true
     }
 
     /// Makes this the current time of the schedule.

@@ -8,7 +8,7 @@ mod logs;
 mod messages;
 mod pattern;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -43,6 +43,9 @@ struct State {
     files: files::Files,
     holds: messages::Holds,
     effects: BTreeMap<u32, Effects>,
+    /// The nodes that acknowledged updates before the first fault, and whether they are still being collected.
+    servers: BTreeSet<Node>,
+    collects_servers: bool,
 }
 
 /// A trigger with its nodes resolved.
@@ -53,6 +56,8 @@ struct Armed {
     peers: Vec<Node>,
     /// The matching events so far.
     seen: u64,
+    /// The nodes that have acknowledged an update, if the trigger waits for each.
+    acknowledged: BTreeSet<Node>,
 }
 
 /// The event that fired a trigger.
@@ -108,9 +113,10 @@ impl Events {
     fn set_armed(&self, state: &mut State, armed: Option<Armed>) {
         let event = armed.as_ref().map(|armed| armed.trigger.event);
         let watches_files = state.files.is_recording() || event.is_some_and(EventKind::is_file);
-        self.0
-            .awaits_ack
-            .store(event == Some(EventKind::Ack), Ordering::Relaxed);
+        self.0.awaits_ack.store(
+            state.collects_servers || event == Some(EventKind::Ack),
+            Ordering::Relaxed,
+        );
         self.0.watches_files.store(watches_files, Ordering::Relaxed);
         state.armed = armed;
     }
@@ -133,7 +139,12 @@ impl Events {
 
     /// Counts the events of `trigger` at `nodes` from now on; for messages, those exchanged with `peers`.
     pub(crate) fn arm(&self, trigger: &Trigger, nodes: Vec<Node>, peers: Vec<Node>) {
-        let (mut state, trigger) = (self.state(), trigger.clone());
+        let (mut state, mut trigger) = (self.state(), trigger.clone());
+        if trigger.awaits_each() {
+            // In some systems only the leader acknowledges, so another node may take the place of one of these.
+            let servers = nodes.iter().filter(|node| state.servers.contains(node));
+            trigger.count = Some(servers.count().max(1) as u64);
+        }
         state.files.forget_last();
         self.set_armed(
             &mut state,
@@ -142,6 +153,7 @@ impl Events {
                 nodes,
                 peers,
                 seen: 0,
+                acknowledged: BTreeSet::new(),
             }),
         );
     }
@@ -170,7 +182,17 @@ impl Events {
         state.files.release()
     }
 
+    /// Records which nodes acknowledge updates until a fault is injected, unless that is known.
+    pub(crate) fn collect_servers(&self) {
+        let mut state = self.state();
+        state.collects_servers = state.servers.is_empty();
+        self.0
+            .awaits_ack
+            .fetch_or(state.collects_servers, Ordering::Relaxed);
+    }
+
     pub(crate) fn set_injecting(&self, is_injecting: bool) {
+        self.state().collects_servers = false;
         self.0.is_injecting.store(is_injecting, Ordering::SeqCst);
     }
 
@@ -196,7 +218,12 @@ impl Events {
             return;
         }
         let mut state = self.state();
-        if state.counts(EventKind::Ack, node, |_| true) {
+        if state.collects_servers {
+            state.servers.insert(node);
+        }
+        let each = state.armed.as_mut().filter(|armed| armed.trigger.awaits_each());
+        let is_new = each.is_none_or(|armed| armed.acknowledged.insert(node));
+        if state.counts(EventKind::Ack, node, |_| is_new) {
             self.fire(&mut state, node, "after", "acknowledged an update".to_owned());
         }
     }

@@ -108,6 +108,28 @@ fn only_new_and_complete_log_lines_count() {
 }
 
 #[test]
+fn each_waits_for_as_many_nodes_as_served_before_the_first_fault() {
+    let fires = |before: &[Node], after: &[Node]| {
+        let events = Events::default();
+        events.collect_servers();
+        before.iter().for_each(|node| events.acknowledged(*node));
+        events.set_injecting(true);
+        events.acknowledged(Node(3));
+        events.arm(&Trigger::ack_of_each("any"), vec![N1, N2, Node(3)], Vec::new());
+        after.iter().for_each(|node| events.acknowledged(*node));
+        events.disarm().is_ok()
+    };
+    assert!(!fires(&[N1, N2], &[N1, N1, N1]));
+    assert!(fires(&[N1, N2], &[N1, N1, N2]));
+    assert!(fires(&[N1, N1], &[N2]));
+    assert!(!fires(&[], &[]));
+    assert!(
+        fires(&[N1, N2, Node(4)], &[N1, N2]),
+        "n4 is not selected, and n3 may have no clients"
+    );
+}
+
+#[test]
 fn a_trigger_that_does_not_fire_reports_its_count() {
     let events = armed(&Trigger {
         count: Some(3),

@@ -13,6 +13,8 @@ const WITHIN_MS_MAX: u64 = 3_600_000;
 /// Half of the time for which a file operation can be held; the fault needs the rest.
 const HOLD_MS_MAX: u64 = 1_000;
 const PATTERN_BYTES_MAX: usize = 1024;
+/// The word before the selectors of an `ack` trigger that waits for all their nodes.
+const EACH: &str = "each ";
 /// The roles that a node can report.
 const ROLES: [&str; 4] = ["leader", "follower", "candidate", "observer"];
 
@@ -297,6 +299,23 @@ impl Trigger {
         self.within_ms.unwrap_or(WITHIN_MS_DEFAULT)
     }
 
+    /// Fires when the selected nodes all acknowledge updates again. If it does not, the remaining faults are skipped.
+    #[must_use]
+    pub fn ack_of_each(on: &str) -> Self {
+        Self::new(EventKind::Ack, &format!("{EACH}{on}"))
+    }
+
+    /// Whether it is [such a trigger](Self::ack_of_each).
+    #[must_use]
+    pub fn awaits_each(&self) -> bool {
+        self.on.as_deref() != self.selectors()
+    }
+
+    /// The selectors of `on`.
+    pub(crate) fn selectors(&self) -> Option<&str> {
+        self.on.as_deref().map(|on| on.strip_prefix(EACH).unwrap_or(on))
+    }
+
     /// Whether it can fire only in a system with a leader.
     #[must_use]
     pub fn needs_leader(&self) -> bool {
@@ -331,10 +350,14 @@ impl Trigger {
                 &format_args!("`{key}` does not apply to the event {event}; remove it"),
             )?;
         }
+        require(
+            !self.awaits_each() || event == EventKind::Ack && self.count.is_none(),
+            &"`each` needs the event ack, without a `count`; remove one of them",
+        )?;
         for (text, has_event) in [
-            (&self.on, false),
-            (&self.peer, false),
-            (&self.target, event != EventKind::Now),
+            (self.selectors(), false),
+            (self.peer.as_deref(), false),
+            (self.target.as_deref(), event != EventKind::Now),
         ] {
             let Some(text) = text else { continue };
             let node = |name: &str| Node::named(name, first).ok().filter(|node| node.index() < count);

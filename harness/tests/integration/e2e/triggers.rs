@@ -2,7 +2,7 @@
 
 use splitbrain_reports::results::{Fault, Results};
 
-use crate::support::{Workspace, assert_contains};
+use crate::support::{Workspace, assert_contains, said};
 
 /// A schedule with one fault for each `KIND VARIANT START STOP` and its further keys.
 fn workspace(faults: &[(&str, &str)]) -> Workspace {
@@ -54,6 +54,41 @@ fn an_update_that_returns_a_value_is_an_acknowledgement() {
     let workspace = workspace(&[("pause one 1s 1010ms", "at = { event = 'ack' }")]);
     let (results, _) = play(&workspace, "raft --nodes 3 --workload unique-ids", 0);
     assert_contains(trigger(&results.faults[0]), &["acknowledged an update"]);
+}
+
+#[test]
+fn a_node_that_does_not_serve_again_is_not_rescued_by_the_next_fault() {
+    let each = "nodes = ['n3']\nat = { event = 'ack', on = 'each healthy', within-ms = WAIT }";
+    let play = |wait: &str, start: &str| {
+        let workspace = workspace(&[
+            (
+                "kill one 1s 1100ms",
+                "nodes = ['n3']\nat = { event = 'ack', on = 'n3', count = 50 }",
+            ),
+            ("kill one 1500ms 1600ms", &each.replace("WAIT", wait)),
+        ]);
+        let file = raft_file("").replace("echo release {{ release }}", start);
+        workspace.write("system.toml", &format!("recovery-time = '5s'\n{file}"));
+        let output = workspace
+            .command("run system.toml --schedule faults.toml --time-limit 3s --rate 200")
+            .output()
+            .unwrap();
+        (
+            output.status.success(),
+            said(&output),
+            workspace.read("store/latest/results.json"),
+        )
+    };
+    let (has_passed, output, _) = play("30000", "true");
+    assert!(has_passed, "{output}");
+    // Only the second start of a node hangs.
+    let (has_passed, output, results) = play(
+        "1000",
+        "echo >>{{ data }}/starts; [ $(wc -l <{{ data }}/starts) != 2 ] || exec sleep 600",
+    );
+    assert!(!has_passed, "{output}");
+    assert_contains(&results, &["the remaining faults were skipped"]);
+    assert_eq!(serde_json::from_str::<Results>(&results).unwrap().faults.len(), 1);
 }
 
 #[test]
