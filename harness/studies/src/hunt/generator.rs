@@ -73,12 +73,6 @@ impl Generator {
 
     /// The next run, if there is time for `left_ms` of load. Bursts replace a strategy that is impossible with this system.
     pub(super) fn next(&mut self, field: &Field, corpus: &mut Corpus, times: Times, left_ms: u64) -> Trial {
-        if let Some(trial) = self.steps.repetition() {
-            return Trial {
-                seed: self.random.below(u64::from(u32::MAX)),
-                ..trial
-            };
-        }
         let (mut strategy, load_ms) = (self.turns[self.turn % self.turns.len()], self.next_ms(times));
         self.turn += 1;
         if strategy.needs_leases() {

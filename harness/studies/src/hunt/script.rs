@@ -21,6 +21,8 @@ pub(super) struct Script {
     now_ms: u64,
     /// How long its triggers will probably wait in total.
     waits_ms: u64,
+    /// Whether the next fault is the first after an episode.
+    is_at_rest: bool,
     pub(super) times: Times,
 }
 
@@ -30,12 +32,9 @@ impl Script {
             faults: Vec::new(),
             now_ms: REST_MS,
             waits_ms: 0,
+            is_at_rest: false,
             times,
         }
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.faults.len()
     }
 
     /// The selector `previous` or `others` by which the next trigger refers to this fault.
@@ -69,6 +68,13 @@ impl Script {
 
     /// Waits for an event, and injects a fault.
     pub(super) fn inject(&mut self, variant: FaultVariant, mut at: Trigger, seed: u64) -> Handle {
+        // A node that the last episode has put out of service must not be rescued by this one.
+        if std::mem::take(&mut self.is_at_rest) && at.event == EventKind::Ack {
+            at = Trigger {
+                target: at.target,
+                ..Trigger::ack_of_each("healthy")
+            };
+        }
         at.target
             .take_if(|_| !variant.targets_one() && variant.takes_names() != Naming::Must);
         if variant.stops() == Some(NodeSet::All) {
@@ -120,6 +126,7 @@ impl Script {
             fault.stop_ms = fault.stop_ms.min(self.now_ms);
         }
         self.wait(REST_MS);
+        self.is_at_rest = true;
     }
 
     /// The schedule, and its length without the waits for events.

@@ -1,7 +1,5 @@
 //! The episode of a combination: it provokes a state, injects a fault, and then makes the cluster depend on the target.
 
-use std::ops::Range;
-
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{EventKind, FaultKind, FaultVariant, FileOp, Schedule, Trigger};
 
@@ -19,13 +17,12 @@ const PROBE_ACKS: u64 = 12;
 /// How many combinations in a row may need faults that cannot overlap.
 const IMPOSSIBLE_MAX: u32 = 12;
 
-/// The place of an episode in its schedule, by the ids of the faults.
+/// The place of an episode in its schedule.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::hunt) struct Planned {
     pub(in crate::hunt) combination: Combination,
-    /// All its faults.
-    pub(in crate::hunt) faults: Range<usize>,
-    /// The fault of the combination. Those after it are the probe.
+
+    /// The id of the combination's fault. The probe begins with the next.
     pub(in crate::hunt) disturbance: usize,
 }
 
@@ -49,10 +46,8 @@ impl Episodes<'_> {
         while planned.is_empty() || self.script.expected_ms() < load_ms {
             let (combination, before) = (next(self.random)?, self.script.clone());
             if let Some(disturbance) = self.combination(combination) {
-                let faults = before.len()..self.script.len();
                 planned.push(Planned {
                     combination,
-                    faults,
                     disturbance,
                 });
                 self.script.end_episode();
@@ -93,15 +88,28 @@ impl Episodes<'_> {
                 self.script.times.failover_ms
             });
             self.script.heal(Some(fault));
-            (performer, now("any"))
-        } else if is_crash && !self.one_in(4) {
+            (
+                performer,
+                if self.one_in(2) {
+                    now("any")
+                } else {
+                    self.recovered()
+                },
+            )
+        } else if is_crash && self.one_in(2) {
             out.push(fault);
             (Some(fault), now("any"))
         } else {
             // The others continue without the target, which then returns with an outdated state and late messages.
             self.heal_all(&std::mem::replace(&mut out, vec![fault]));
             self.script.wait(SETTLE_MS);
-            (Some(fault), self.served())
+            let mut at = self.served();
+            if self.one_in(2) {
+                // The election in a probe could rescue a target that is unable to rejoin.
+                self.script.heal_at(out.pop(), at);
+                at = self.recovered();
+            }
+            (Some(fault), at)
         };
         self.probe(target, at, &out).map(|()| fault)
     }
@@ -287,6 +295,13 @@ impl Episodes<'_> {
     fn heal_all(&mut self, faults: &[usize]) {
         for fault in faults {
             self.script.heal(Some(*fault));
+        }
+    }
+
+    fn recovered(&mut self) -> Trigger {
+        match self.field.is_driverless() {
+            true => self.served(),
+            false => Trigger::ack_of_each("healthy"),
         }
     }
 

@@ -59,22 +59,13 @@ impl Search<'_> {
                 .gaps
                 .extend(self.effort.gap(record.seconds, record.only_crash_points));
         }
-        let mut limit = |name, count: u64, detail: String| {
-            if count > 0 && record.found.is_none() {
-                assessment.limits.push(Limit::of_run(name, detail, None));
-            }
-        };
-        let (runs, episodes) = (self.interrupted_runs, self.generator.steps.waiting() as u64);
-        let detail = format!(
-            "the end of the budget interrupted {} before the final reads",
-            plural(runs, "run")
-        );
-        limit("interrupted-runs", runs, detail);
-        let detail = format!(
-            "no time was left to repeat {} whose probe was not served",
-            plural(episodes, "episode")
-        );
-        limit("unserved-probes", episodes, detail);
+        if self.interrupted_runs > 0 && record.found.is_none() {
+            let runs = plural(self.interrupted_runs, "run");
+            let detail = format!("the end of the budget interrupted {runs} before the final reads");
+            assessment
+                .limits
+                .push(Limit::of_run("interrupted-runs", detail, None));
+        }
         assessment
     }
 
