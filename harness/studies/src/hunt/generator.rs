@@ -71,7 +71,8 @@ impl Generator {
         }
     }
 
-    /// The next run, if there is time for `left_ms` of load. Bursts replace a strategy that is impossible with this system.
+    /// The next run, if there is time for `left_ms` of load. Steps, or else bursts, replace a strategy that is impossible
+    /// with this system.
     pub(super) fn next(&mut self, field: &Field, corpus: &mut Corpus, times: Times, left_ms: u64) -> Trial {
         let (mut strategy, load_ms) = (self.turns[self.turn % self.turns.len()], self.next_ms(times));
         self.turn += 1;
@@ -87,25 +88,23 @@ impl Generator {
         {
             strategy = Strategy::Steps(Focus::CHANGES);
         }
-        let trial = match strategy {
+        let mut trial = match strategy {
             Strategy::Episodes(shape) => self.episodes(shape, field, times, (load_ms, left_ms)),
-            Strategy::Steps(focus) => {
-                let factor = if self.turn > SHORT_TURNS { 3 } else { 2 };
-                let load_ms = (factor * load_ms).max(FAILOVERS * times.failover_ms).min(left_ms);
-                (self.steps).next(
-                    (field, times),
-                    focus,
-                    &mut corpus.combinations,
-                    load_ms,
-                    &mut self.random,
-                )
-            }
+            Strategy::Steps(focus) => self.steps(focus, (field, times), corpus, (load_ms, left_ms)),
             Strategy::Mutation => self.mutation(field, corpus),
             Strategy::Crashes => self.crashes(field, times, load_ms),
             Strategy::Contention => self.contention(field, load_ms),
             Strategy::Pairs => self.pairs(field, times, (load_ms, left_ms)),
             Strategy::Bursts => None,
         };
+        let is_timed = matches!(
+            strategy,
+            Strategy::Bursts | Strategy::Crashes | Strategy::Contention
+        );
+        if trial.is_none() && !is_timed {
+            strategy = Strategy::Steps(Focus::ALL);
+            trial = self.steps(Focus::ALL, (field, times), corpus, (load_ms, left_ms));
+        }
         let is_first = self.turn == 1;
         // A system that cannot fail over has few other turns, and its bugs are mostly races between clients.
         let is_contended = !matches!(strategy, Strategy::Bursts)
@@ -278,6 +277,24 @@ impl Generator {
             is_urgent: matches!(load, Load::Leases | Load::IdleLeases) || shape == Shape::ContestedElection,
             ..Trial::default()
         })
+    }
+
+    fn steps(
+        &mut self,
+        focus: Focus,
+        (field, times): (&Field, Times),
+        corpus: &mut Corpus,
+        (load_ms, left_ms): (u64, u64),
+    ) -> Option<Trial> {
+        let factor = if self.turn > SHORT_TURNS { 3 } else { 2 };
+        let load_ms = (factor * load_ms).max(FAILOVERS * times.failover_ms).min(left_ms);
+        (self.steps).next(
+            (field, times),
+            focus,
+            &mut corpus.combinations,
+            load_ms,
+            &mut self.random,
+        )
     }
 
     fn pairs(&mut self, field: &Field, times: Times, (load_ms, left_ms): (u64, u64)) -> Option<Trial> {
