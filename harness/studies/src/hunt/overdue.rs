@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::pacing::Times;
+use super::script::RECOVERY_PHASES;
 use crate::executor::retention::runs_in;
 use crate::store::RunFolder;
 
-/// A cluster recovers within this many times the duration of an election, and on a busy host within the second time.
-const RECOVERY_PHASES: u64 = 3;
+/// On a busy host, even a fast cluster may take this long to recover.
 const RECOVERY_MIN: Duration = Duration::from_secs(10);
 
 /// The runs in `store` that have healed all their faults, and have been waiting for longer than a recovery takes.

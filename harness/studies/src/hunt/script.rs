@@ -11,6 +11,11 @@ use crate::shrink::REST_MS;
 /// The `stop_ms` of a fault that has not been healed yet.
 const ACTIVE: u64 = u64::MAX;
 
+/// A missed trigger with `each` ends the run, so it waits this many times as long as others.
+pub(super) const RECOVERY_PHASES: u64 = 3;
+/// After this many acknowledgements for each node, a run knows which nodes serve updates.
+const FIRST_ACKS_PER_NODE: u64 = 4;
+
 /// A fault of a script; `None` for one that the run cannot have.
 pub(super) type Handle = Option<usize>;
 
@@ -23,16 +28,18 @@ pub(super) struct Script {
     waits_ms: u64,
     /// Whether the next fault is the first after an episode.
     is_at_rest: bool,
+    nodes: u16,
     pub(super) times: Times,
 }
 
 impl Script {
-    pub(super) fn new(times: Times) -> Self {
+    pub(super) fn new(times: Times, nodes: u16) -> Self {
         Self {
             faults: Vec::new(),
             now_ms: REST_MS,
             waits_ms: 0,
             is_at_rest: false,
+            nodes,
             times,
         }
     }
@@ -61,13 +68,21 @@ impl Script {
         if trigger.event != EventKind::Now {
             // A trigger with a limit of its own takes about half of it.
             self.waits_ms += trigger.within_ms.map_or(self.times.wait_ms, |ms| ms / 2);
-            trigger.within_ms.get_or_insert(self.times.phase_ms());
+            let phases = if trigger.awaits_each() || self.faults.is_empty() {
+                RECOVERY_PHASES
+            } else {
+                1
+            };
+            trigger.within_ms.get_or_insert(phases * self.times.phase_ms());
         }
         Box::new(trigger)
     }
 
     /// Waits for an event, and injects a fault.
     pub(super) fn inject(&mut self, variant: FaultVariant, mut at: Trigger, seed: u64) -> Handle {
+        if self.faults.is_empty() && at.event == EventKind::Ack {
+            at.count = Some(at.count.unwrap_or(1) + FIRST_ACKS_PER_NODE * u64::from(self.nodes));
+        }
         // A node that the last episode has put out of service must not be rescued by this one.
         if std::mem::take(&mut self.is_at_rest) && at.event == EventKind::Ack {
             at = Trigger {

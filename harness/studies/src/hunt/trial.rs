@@ -7,6 +7,7 @@ use splitbrain_nemesis::schedule::{EventKind, Schedule, ScheduledFault, Trigger}
 use splitbrain_reports::results::FaultRecord;
 
 use super::episodes::Planned;
+use super::script::RECOVERY_PHASES;
 use crate::failure::Result;
 use crate::schedule_file;
 use crate::store::RunFolder;
@@ -50,6 +51,18 @@ impl Trial {
         self.schedule.triggers().next().is_some()
     }
 
+    /// Whether a run that `injected` these faults has skipped the others, because a node did not serve again in time.
+    pub(super) fn has_given_up(&self, injected: &[FaultRecord]) -> bool {
+        let rest = injected
+            .last()
+            .and_then(|last| self.schedule.events.get(last.id as usize + 1..));
+        rest.is_some_and(|rest| {
+            rest.iter()
+                .flat_map(ScheduledFault::triggers)
+                .any(Trigger::awaits_each)
+        })
+    }
+
     /// How long a trigger waited on average, in a run that `injected` these faults. `None` if no trigger waited.
     pub(super) fn mean_wait_ms(&self, injected: &[FaultRecord]) -> Option<u64> {
         let (first, last) = (injected.first()?, injected.last()?);
@@ -68,7 +81,9 @@ impl Trial {
         let mut waits_ms = 0;
         let fits = |fault: &&ScheduledFault| {
             let awaited = fault.triggers().filter(|it| it.event != EventKind::Now);
-            waits_ms += awaited.map(Trigger::wait_ms).sum::<u64>() / 2;
+            // At most one with `each` takes all its time.
+            let usual_ms = |it: &Trigger| it.wait_ms() / if it.awaits_each() { RECOVERY_PHASES } else { 1 };
+            waits_ms += awaited.map(usual_ms).sum::<u64>() / 2;
             waits_ms == 0 || fault.stop_ms + waits_ms <= limit_ms
         };
         let events = &mut self.schedule.events;

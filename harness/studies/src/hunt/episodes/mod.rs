@@ -130,7 +130,7 @@ impl<'a> Episodes<'a> {
             kinds,
             nodes,
             removes_pairs: nodes >= 5 || observers > 0,
-            script: Script::new(times),
+            script: Script::new(times, nodes),
             random,
         }
     }

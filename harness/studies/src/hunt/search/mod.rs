@@ -143,6 +143,8 @@ pub(super) struct Search<'a> {
     /// Those whose recovery was overdue then.
     overdue: Vec<PathBuf>,
     interrupted_runs: u64,
+    /// The runs that skipped faults because a node was slow to serve again, but then recovered.
+    slow_recoveries: u64,
     record: Record,
 }
 
@@ -205,6 +207,7 @@ impl<'a> Search<'a> {
             is_late: false,
             overdue: Vec::new(),
             interrupted_runs: 0,
+            slow_recoveries: 0,
             budget: options.budget.0,
             record: Record {
                 splitbrain: env!("CARGO_PKG_VERSION").to_owned(),

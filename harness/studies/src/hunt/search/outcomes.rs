@@ -105,6 +105,7 @@ impl Search<'_> {
         }
         self.effort
             .add(&trial.strategy, child.duration, results, is_complete);
+        self.slow_recoveries += u64::from(is_complete && fitted.has_given_up(&results.faults));
         self.stalls.learn(&fitted, results);
         if let Some(rate) = throttle::rate(&fitted, &self.field).filter(|_| !results.interrupted) {
             self.field.throttle.learn(rate, results);

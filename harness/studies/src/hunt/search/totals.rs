@@ -66,6 +66,15 @@ impl Search<'_> {
                 .limits
                 .push(Limit::of_run("interrupted-runs", detail, None));
         }
+        if self.slow_recoveries > 0 && record.found.is_none() {
+            let runs = plural(self.slow_recoveries, "run");
+            let detail = format!(
+                "{runs} skipped episodes, because a node took longer than three elections to serve again"
+            );
+            assessment
+                .limits
+                .push(Limit::of_run("slow-recoveries", detail, None));
+        }
         assessment
     }
 
