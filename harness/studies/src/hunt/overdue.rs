@@ -12,8 +12,8 @@ use crate::store::RunFolder;
 const RECOVERY_MIN: Duration = Duration::from_secs(10);
 
 /// The runs in `store` that have healed all their faults, and have been waiting for longer than a recovery takes.
-pub(super) fn runs(store: &Path, times: Times) -> Vec<PathBuf> {
-    let usual = RECOVERY_MIN.max(Duration::from_millis(RECOVERY_PHASES * times.phase_ms()));
+pub(super) fn runs(store: &Path, times: Times, speed: u32) -> Vec<PathBuf> {
+    let usual = RECOVERY_MIN.max(Duration::from_millis(RECOVERY_PHASES * times.phase_ms()) / speed);
     let waited = |run: &Path| {
         let file = RunFolder::open(run).ok()?.recovering();
         file.metadata().and_then(|it| it.modified()).ok()?.elapsed().ok()
@@ -45,11 +45,11 @@ mod tests {
             }
             run.path().to_owned()
         });
-        assert_eq!(runs(store.path(), Times::FAST), [late]);
+        assert_eq!(runs(store.path(), Times::FAST, 1), [late]);
         let slow = Times {
             failover_ms: 300_000,
             ..Times::FAST
         };
-        assert!(runs(store.path(), slow).is_empty());
+        assert_eq!([1, 10].map(|speed| runs(store.path(), slow, speed).len()), [0, 1]);
     }
 }

@@ -338,7 +338,11 @@ impl<'a> Search<'a> {
     }
 
     fn overdue_runs(&self) -> Vec<PathBuf> {
-        overdue::runs(&self.directory.join(TRIED), self.pacing.times())
+        overdue::runs(
+            &self.directory.join(TRIED),
+            self.pacing.times(),
+            self.governor.speed(),
+        )
     }
 
     /// Whether a run in progress has stored a finding, which it is repeating at speed 1.
