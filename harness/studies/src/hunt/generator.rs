@@ -245,7 +245,7 @@ impl Generator {
             Shape::DeposedLeader if field.system.properties().has_sessions && random.below(2) == 0 => {
                 Load::Sessions
             }
-            Shape::DeposedLeader if field.has_leases() && random.below(3) == 0 => Load::IdleLeases,
+            Shape::DeposedLeader if field.has_leases() && random.below(3) == 0 => Load::QuietLeases,
             Shape::ForgottenLease => Load::IdleLeases,
             Shape::DeposedLeader | Shape::ReelectedLeader => Load::HotKeys,
 

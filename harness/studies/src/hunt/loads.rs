@@ -43,6 +43,8 @@ pub(super) enum Load {
     Leases,
     /// Reads by lease, and so few writes that a node which was briefly cut off can still win an election.
     IdleLeases,
+    /// Reads by lease, and just enough writes for triggers to count.
+    QuietLeases,
     /// Sessions that move from node to node quickly.
     Sessions,
     /// Writes to many keys.
@@ -113,7 +115,7 @@ impl Load {
             Self::Default | Self::Varied => random.choose(&[5, 20, 200, MANY_KEYS]),
             Self::Light => random.choose(&[8, 30, 100]),
             Self::HotKeys | Self::Sessions => random.choose(&[1, 1, 1, 3]),
-            Self::Leases | Self::IdleLeases => 1,
+            Self::Leases | Self::IdleLeases | Self::QuietLeases => 1,
             Self::Durability | Self::Flood | Self::Conflicts => MANY_KEYS,
         };
         set("keys", &keys);
@@ -129,6 +131,7 @@ impl Load {
             Self::Default | Self::Varied | Self::Conflicts => return flags,
             Self::Light | Self::Sessions => (50, 0, "8n"),
             Self::IdleLeases => (97, 50, "20n"),
+            Self::QuietLeases => (80, 50, "20n"),
             // So few that, while most are blocked, the readers at the old leader send the remaining requests.
             Self::HotKeys | Self::Leases => (10, 50, "20n"),
             Self::Durability => (30, 0, "8n"),
@@ -168,7 +171,9 @@ impl Load {
     fn op_timeout(self, field: &Field, times: Times) -> Option<Span> {
         let of_failover_ms = match self {
             Self::Leases => times.failover_ms / 5,
-            Self::Light | Self::HotKeys | Self::IdleLeases | Self::Sessions => times.failover_ms * 3 / 8,
+            Self::Light | Self::HotKeys | Self::IdleLeases | Self::QuietLeases | Self::Sessions => {
+                times.failover_ms * 3 / 8
+            }
             Self::Default | Self::Varied | Self::Durability | Self::Flood | Self::Conflicts => return None,
         };
         let latency_ms = match field.system.is_bundled() {
@@ -200,7 +205,7 @@ impl Load {
                 modes.retain(is_preferred);
             }
         };
-        if matches!(self, Self::Leases | Self::IdleLeases) {
+        if matches!(self, Self::Leases | Self::IdleLeases | Self::QuietLeases) {
             prefer(|mode| mode.trusts_clocks);
         } else if self == Self::Sessions {
             prefer(|mode| mode.claim == Consistency::OrderedSequential.name());
@@ -214,7 +219,7 @@ impl Load {
         let is_alone = field.system.properties().driver.has_isolation_levels()
             || matches!(
                 self,
-                Self::HotKeys | Self::Leases | Self::IdleLeases | Self::Sessions
+                Self::HotKeys | Self::Leases | Self::IdleLeases | Self::QuietLeases | Self::Sessions
             )
             || self == Self::Varied && random.below(2) == 0;
         (is_alone && !modes.is_empty()).then(|| random.choose(&modes).name)

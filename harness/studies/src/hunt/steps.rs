@@ -72,7 +72,7 @@ impl Steps {
             Episodes::new(field, &kinds, cluster, times, random).compose(draw, load_ms)?;
         let load = match state {
             State::Snapshot => Load::Flood,
-            _ if field.has_leases() && random.below(5) == 0 => Load::IdleLeases,
+            _ if field.has_leases() && random.below(5) == 0 => Load::QuietLeases,
             _ => random.choose(&[Load::Light, Load::Light, Load::HotKeys]),
         };
         let workload = field.registers_or_any(random);
