@@ -51,6 +51,10 @@ impl State {
             has_any(&[Hold, Partition, Kill, Pause, Power]),
         );
         let properties = field.system.properties();
+        let outages = [Partition, Kill, Pause, Power]
+            .iter()
+            .filter(|it| field.has_kind(**it))
+            .count();
         let states = [
             (Self::Replication, true),
             (Self::Election, properties.has_leader),
@@ -62,7 +66,12 @@ impl State {
                 properties.has_leader && has_any(&[Partition, Hold]),
             ),
             (Self::ColdStart, can_crash),
-            (Self::QuorumLoss, properties.has_leader),
+            // Only holds can overlap with a fault of their own type.
+            (
+                Self::QuorumLoss,
+                properties.has_leader
+                    && (field.has_kind(Hold) || outages > usize::from(field.sizes[0] - 1) / 2),
+            ),
         ];
         let changes = [Membership, Upgrade]
             .into_iter()

@@ -236,7 +236,6 @@ impl Generator {
         // In the smallest cluster, the Nth event is most often the same step of the protocol.
         let (nodes, observers) = match shape {
             Shape::InterruptedChange => (field.sizes[0], field.cluster(&kinds, random).1),
-
             Shape::Rotation | Shape::Chain if random.below(2) == 0 => field.cluster(&kinds, random),
             _ => (field.sizes[0], 0),
         };
@@ -248,7 +247,6 @@ impl Generator {
             Shape::DeposedLeader if field.has_leases() && random.below(3) == 0 => Load::QuietLeases,
             Shape::ForgottenLease => Load::IdleLeases,
             Shape::DeposedLeader | Shape::ReelectedLeader => Load::HotKeys,
-
             Shape::Rotation | Shape::LateMessage | Shape::Chain if random.below(5) == 0 => Load::HotKeys,
             _ => Load::Light,
         };
@@ -447,14 +445,15 @@ mod tests {
         let mut field = Field::unrestricted("etcd");
         field.kinds.retain(|(kind, _)| *kind != FaultKind::Membership);
         for (name, state) in [
-            ("lagging-node", "snapshot"),
+            ("lagging-node", "snapshot catch-up"),
             ("relayed-catch-up", "catch-up"),
-            ("interrupted-change", "action:"),
+            ("interrupted-change", "action"),
         ] {
             let mut generator = Generator::new(1, &field, turns(&[name.to_owned()]).unwrap());
             let trial = generator.next(&field, &mut Corpus::new("test"), Times::FAST, 9_000);
             assert_eq!(trial.strategy, name);
-            assert!(trial.planned[0].combination.state.to_string().starts_with(state));
+            let first = trial.planned[0].combination.state.to_string();
+            assert!(state.split(' ').any(|it| first.starts_with(it)), "{first}");
         }
     }
 

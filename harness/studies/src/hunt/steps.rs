@@ -9,7 +9,6 @@ use super::loads::Load;
 use super::pacing::Times;
 use super::strategy::Focus;
 use super::trial::Trial;
-
 use crate::workload::Random;
 
 pub(super) struct Steps {
@@ -130,7 +129,6 @@ mod tests {
             .unwrap();
         let Planned {
             combination,
-
             disturbance,
         } = trial.planned[0];
         let mut learn = |last: usize| {
@@ -138,7 +136,6 @@ mod tests {
                 id: id as u32,
                 proven: true,
                 trigger: Some(String::new()),
-
                 ..FaultRecord::default()
             };
             steps.learn(&trial, &Vec::from_iter((0..=last).map(record)), &mut known);

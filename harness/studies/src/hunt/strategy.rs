@@ -34,7 +34,7 @@ impl Focus {
         name: "steps",
         includes: |_| true,
     };
-    /// For a system without a spare node that could join.
+    /// The name is shared with an episode that needs a spare node.
     pub(super) const CHANGES: Self = Self {
         name: "interrupted-change",
         includes: |state| matches!(state, State::Change(_)),
@@ -43,7 +43,7 @@ impl Focus {
     const RELEASED: [Self; 2] = [
         Self {
             name: "lagging-node",
-            includes: |state| state == State::Snapshot,
+            includes: |state| matches!(state, State::Snapshot | State::CatchUp),
         },
         Self {
             name: "relayed-catch-up",
@@ -96,7 +96,6 @@ impl Strategy {
             Self::Episodes(Shape::ForgottenLease) => "forgotten-lease",
             Self::Episodes(Shape::ReelectedLeader) => "reelected-leader",
             Self::Episodes(Shape::LateMessage) => "late-message",
-
             Self::Episodes(Shape::InterruptedChange) => "interrupted-change",
             Self::Episodes(Shape::Chain) => "chain",
             Self::Steps(focus) => focus.name,
@@ -125,6 +124,12 @@ pub(super) fn turns(wanted: &[String]) -> Result<Vec<Strategy>> {
     let find = |name: &String| names::find("strategy", name, &all, |it| it.name()).copied();
     match wanted.is_empty() {
         true => Ok(rotation()),
-        false => wanted.iter().map(find).collect(),
+        false => {
+            let mut turns = wanted.iter().map(find).collect::<Result<Vec<_>>>()?;
+            if wanted.iter().any(|name| name == Focus::CHANGES.name) {
+                turns.push(Strategy::Steps(Focus::CHANGES));
+            }
+            Ok(turns)
+        }
     }
 }

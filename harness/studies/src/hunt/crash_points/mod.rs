@@ -174,10 +174,11 @@ impl CrashPoints {
     /// first turn is as late as for a bundled system.
     pub(super) fn is_due(&self, started: u64, cpu_seconds: f64, can_wait: bool) -> bool {
         let turn = started + 1;
+        // The cost of a run in progress is not known yet.
         turn.is_multiple_of(self.every)
             && (turn >= EVERY_BUNDLED || !can_wait)
-            // The cost of a run in progress is not known yet.
-&& self.running.is_empty() && self.cpu_seconds <= SHARE_MAX * cpu_seconds
+            && self.running.is_empty()
+            && self.cpu_seconds <= SHARE_MAX * cpu_seconds
     }
 
     /// The next run; `None` if there is none now.

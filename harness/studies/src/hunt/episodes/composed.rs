@@ -21,7 +21,6 @@ const IMPOSSIBLE_MAX: u32 = 12;
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::hunt) struct Planned {
     pub(in crate::hunt) combination: Combination,
-
     /// The id of the combination's fault. The probe begins with the next.
     pub(in crate::hunt) disturbance: usize,
 }

@@ -51,7 +51,6 @@ pub(super) enum Shape {
     ForgottenLease,
     LateMessage,
     ReelectedLeader,
-
     InterruptedChange,
     Chain,
 }
@@ -150,7 +149,6 @@ impl<'a> Episodes<'a> {
                 Shape::ForgottenLease => self.forgotten_lease(),
                 Shape::ReelectedLeader => self.reelected_leader(),
                 Shape::LateMessage => self.late_message(),
-
                 Shape::InterruptedChange => self.interrupted_change(),
                 Shape::Chain => self.chain(),
             }?;
