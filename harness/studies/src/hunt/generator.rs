@@ -250,13 +250,12 @@ impl Generator {
             Shape::Rotation | Shape::LateMessage | Shape::Chain if random.below(5) == 0 => Load::HotKeys,
             _ => Load::Light,
         };
-        // A light load costs little more than starting and checking its cluster, so it lasts longer after the first turns.
-        let load_ms = load_ms
-            * if matches!(load, Load::Light | Load::IdleLeases) && self.turn > SHORT_TURNS {
-                3
-            } else {
-                1
-            };
+        // A light load costs little more than starting and checking its cluster, so it lasts longest.
+        let load_ms = match load {
+            _ if self.turn <= SHORT_TURNS => load_ms,
+            Load::Light | Load::IdleLeases => 3 * load_ms,
+            _ => 2 * load_ms,
+        };
         let load_ms = load_ms.max(FAILOVERS * times.failover_ms).min(left_ms);
         let (schedule, load_ms) =
             Episodes::new(field, &kinds, (nodes, observers), times, random).generate(shape, load_ms)?;
@@ -300,7 +299,8 @@ impl Generator {
         let origin = self.pairs.origin()?;
         let mut kinds = vec![Hold, Kill, Pause, Partition, Power, Action, Membership];
         kinds.retain(|kind| field.has_kind(*kind));
-        let load_ms = (2 * load_ms).max(FAILOVERS * times.failover_ms).min(left_ms);
+        // Rare messages mostly come from runs with heavy loads, which cost the most CPU time.
+        let load_ms = load_ms.max(FAILOVERS * times.failover_ms).min(left_ms);
         let episodes = Episodes::new(field, &kinds, (origin.nodes, 0), times, &mut self.random);
         let (schedule, load_ms) = episodes.pairs(|random| self.pairs.next(&origin, random), load_ms)?;
         Some(Trial {

@@ -60,7 +60,7 @@ const TIMED: [Strategy; 4] = [
     Strategy::Contention,
 ];
 
-/// The order in which strategies take turns. Of five runs, one is timed, two are composed, and two belong to the other
+/// The order in which strategies take turns. Of six runs, one is timed, two are composed, and three belong to the other
 /// strategies, which share them equally.
 pub(super) fn rotation() -> Vec<Strategy> {
     let others = Shape::ALL
@@ -72,10 +72,11 @@ pub(super) fn rotation() -> Vec<Strategy> {
     let round = |round: usize| {
         [
             TIMED[round % TIMED.len()],
-            other(2 * round),
+            other(3 * round),
             Strategy::Steps(Focus::ALL),
-            other(2 * round + 1),
+            other(3 * round + 1),
             Strategy::Steps(Focus::ALL),
+            other(3 * round + 2),
         ]
     };
     (0..TIMED.len() * others.len()).flat_map(round).collect()
