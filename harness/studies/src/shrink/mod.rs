@@ -424,12 +424,19 @@ fn measure(
 /// Says that there is nothing to go by.
 fn never_again(stored: &Stored, folder: &Path, bench: &Bench) -> Exit {
     bench.progress.finish();
-    let mut text = format!(
-        "{} did not fail again in {}: it cannot be shrunk\n  to fix it: see how often it fails with \
-         `splitbrain repro {0} --runs 20`",
+    let (path, runs) = (
         stored.path.display(),
         output::plural(bench.player.runs().into(), "run"),
     );
+    let mut text = match bench.steps.iter().map(|step| step.tally.failed).sum::<u32>() {
+        0 => format!(
+            "{path} did not fail again in {runs}: it cannot be shrunk\n  to fix it: see how often it fails with \
+             `splitbrain repro {path} --runs 20`"
+        ),
+        failed => format!(
+            "parts of {path} failed in {failed} of {runs}, which is too few to shrink it\n  to fix it: raise --budget"
+        ),
+    };
     for other in &bench.others {
         text += &format!(
             "\nanother failure, kept: {}: {}",
