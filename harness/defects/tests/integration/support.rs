@@ -53,6 +53,10 @@ pub(crate) fn assert_result(workload: &str, defect: &str, results: &RunResults, 
         // Their results may be any text.
         ("echo" | "unique-ids", CORRUPTION) => FindingKind::Violation,
         (_, CORRUPTION) => FindingKind::CorruptResponse,
+        // These tests share the host, whose disk may stall. `findings::exclusive` has an idle one.
+        (_, defect) if OUTAGES.contains(&defect) && results.stalled_on_busy_host => {
+            return assert_ne!(results.verdict, RunVerdict::Pass, "{what}");
+        }
         (_, defect) if OUTAGES.contains(&defect) => FindingKind::Liveness,
         _ => FindingKind::Violation,
     };
