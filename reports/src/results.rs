@@ -455,6 +455,9 @@ pub struct RunResults {
     /// Whether the cluster did not recover while the host may have been overloaded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stalled_on_busy_host: bool,
+    /// Whether the remaining faults were skipped, because a node did not serve again in time for a trigger with `each`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub abandoned_schedule: bool,
     /// The [revision](Self::REVISION) of the file. It is 0 up to release ee5fc29.
     #[serde(default)]
     pub revision: u32,

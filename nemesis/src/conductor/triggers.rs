@@ -204,6 +204,7 @@ impl<'a> Conductor<'a> {
 
     /// Ends the schedule as a stop request does. A later fault might restore the service, and so hide that it was lost.
     fn give_up(&mut self, id: u32, reason: String) -> bool {
+        self.arena.network.events().abandon_schedule();
         (self.sink)(Event::Missed { id, reason });
         true
     }

@@ -46,6 +46,7 @@ struct State {
     /// The nodes that acknowledged updates before the first fault, and whether they are still being collected.
     servers: BTreeSet<Node>,
     collects_servers: bool,
+    has_abandoned_schedule: bool,
 }
 
 /// A trigger with its nodes resolved.
@@ -104,6 +105,16 @@ impl Events {
     #[must_use]
     pub fn take_effects(&self, fault: u32) -> Effects {
         self.state().effects.remove(&fault).unwrap_or_default()
+    }
+
+    pub(crate) fn abandon_schedule(&self) {
+        self.state().has_abandoned_schedule = true;
+    }
+
+    /// Whether the conductor has skipped the remaining faults, because a trigger with `each` did not fire.
+    #[must_use]
+    pub fn has_abandoned_schedule(&self) -> bool {
+        self.state().has_abandoned_schedule
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -391,6 +391,7 @@ impl<'a> Conclusion<'a> {
             .cpu_wait
             .is_some_and(|share| share > crate::cluster::host_load::CPU_WAIT_MAX);
         results.messages = self.messages.as_ref().map(|messages| messages.stats);
+        results.abandoned_schedule = self.recorded.has_abandoned_schedule;
         results.stalled_on_busy_host = after.recovery.as_ref().is_some_and(|it| it.is_host_busy)
             || after.unserved.as_ref().is_some_and(Unserved::is_host_busy);
         if let Some(changes) = &after.failovers {

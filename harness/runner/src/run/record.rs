@@ -48,6 +48,7 @@ pub(super) struct Recorded {
     pub(super) heard: Option<std::io::Result<Heard>>,
     /// Their file operations, likewise.
     pub(super) file_events: Vec<FileEvent>,
+    pub(super) has_abandoned_schedule: bool,
     pub(super) teardown: Duration,
     /// Which version of the system ran, if its program says so.
     pub(super) version: Option<String>,
@@ -178,6 +179,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         unhealed,
         heard,
         file_events: cluster.network().events().recorded_files(),
+        has_abandoned_schedule: cluster.network().events().has_abandoned_schedule(),
         teardown,
         version,
         build,

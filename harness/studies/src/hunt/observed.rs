@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::assessment::{Assessment, Gap};
+use splitbrain_reports::assessment::{Assessment, Gap, Limit};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::record::Record;
@@ -16,6 +16,9 @@ pub(super) struct Observed {
     all: Assessment,
     /// By seed, the runs whose cluster did not serve on a busy host. Only their repetition closes such a gap.
     stalled: BTreeMap<u64, (PathBuf, String)>,
+    interrupted_runs: u64,
+    /// The runs that abandoned their schedule, but then recovered.
+    slow_recoveries: u64,
 }
 
 /// Whether a system has worked. If it fails before that, it may only be misconfigured.
@@ -44,11 +47,36 @@ impl Observed {
         }
     }
 
-    /// Opens the gap of a run whose cluster had not recovered when the budget ended.
-    pub(super) fn add_overdue(&mut self, results: &RunResults, directory: &Path) {
-        let reason = "The budget ended while a run was waiting for its cluster to serve again; repeat it with `splitbrain repro`";
-        self.stalled
-            .insert(results.seed, (directory.to_owned(), reason.to_owned()));
+    /// Counts a run that ended early. It opens a gap if it was interrupted while its cluster may have lost its service.
+    pub(super) fn add_ending(
+        &mut self,
+        results: &RunResults,
+        directory: &Path,
+        is_complete: bool,
+        is_overdue: bool,
+    ) {
+        self.interrupted_runs += u64::from(results.interrupted);
+        self.slow_recoveries += u64::from(is_complete && results.abandoned_schedule);
+        if results.interrupted && (is_overdue || results.abandoned_schedule) {
+            let reason = "The hunt ended while a run was waiting for its cluster to serve again; repeat it with `splitbrain repro`";
+            self.stalled
+                .insert(results.seed, (directory.to_owned(), reason.to_owned()));
+        }
+    }
+
+    fn limits(&self) -> impl Iterator<Item = Limit> {
+        let runs = |count: u64| (count > 0).then(|| output::plural(count, "run"));
+        let interrupted = runs(self.interrupted_runs).map(|runs| {
+            let detail = format!("the end of the budget interrupted {runs} before the final reads");
+            Limit::of_run("interrupted-runs", detail, None)
+        });
+        let slow = runs(self.slow_recoveries).map(|runs| {
+            let detail = format!(
+                "{runs} skipped episodes, because a node took longer than three elections to serve again"
+            );
+            Limit::of_run("slow-recoveries", detail, None)
+        });
+        interrupted.into_iter().chain(slow)
     }
 
     /// Records that a run has moved.
@@ -88,6 +116,9 @@ impl Observed {
                 .into_iter()
                 .chain(stalled),
         );
+        assessment
+            .limits
+            .extend(self.limits().filter(|_| record.found.is_none()));
         assessment
     }
 }
@@ -134,6 +165,27 @@ mod tests {
             let runs = [samples::run(&[]), samples::run(&[finding]), samples::run(&[])];
             assert_eq!(exit_after(&runs), (exit, vec!["1".into()]));
         }
+    }
+
+    #[test]
+    fn an_abandoned_schedule_is_a_limit_if_the_cluster_recovered_and_a_gap_if_that_was_not_checked() {
+        let outcome = |abandoned_schedule, interrupted: bool| {
+            let results = RunResults {
+                abandoned_schedule,
+                interrupted,
+                ..samples::run(&[])
+            };
+            let mut observed = Observed::default();
+            observed.add_ending(&results, Path::new("run"), !interrupted, false);
+            let assessment = observed.assessment(&Record {
+                runs: 1,
+                ..Record::default()
+            });
+            (exit(&assessment), assessment.limits[0].name.clone())
+        };
+        assert_eq!(outcome(true, false), (Exit::Pass, "slow-recoveries".to_owned()));
+        assert_eq!(outcome(false, true), (Exit::Pass, "interrupted-runs".to_owned()));
+        assert_eq!(outcome(true, true).0, Exit::Unknown);
     }
 
     #[test]

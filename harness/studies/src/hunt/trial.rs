@@ -51,18 +51,6 @@ impl Trial {
         self.schedule.triggers().next().is_some()
     }
 
-    /// Whether a run that `injected` these faults has skipped the others, because a node did not serve again in time.
-    pub(super) fn has_given_up(&self, injected: &[FaultRecord]) -> bool {
-        let rest = injected
-            .last()
-            .and_then(|last| self.schedule.events.get(last.id as usize + 1..));
-        rest.is_some_and(|rest| {
-            rest.iter()
-                .flat_map(ScheduledFault::triggers)
-                .any(Trigger::awaits_each)
-        })
-    }
-
     /// How long a trigger waited on average, in a run that `injected` these faults. `None` if no trigger waited.
     pub(super) fn mean_wait_ms(&self, injected: &[FaultRecord]) -> Option<u64> {
         let (first, last) = (injected.first()?, injected.last()?);

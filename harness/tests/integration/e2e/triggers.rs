@@ -87,7 +87,10 @@ fn a_node_that_does_not_serve_again_is_not_rescued_by_the_next_fault() {
         "echo >>{{ data }}/starts; [ $(wc -l <{{ data }}/starts) != 2 ] || exec sleep 600",
     );
     assert!(!has_passed, "{output}");
-    assert_contains(&results, &["the remaining faults were skipped"]);
+    assert_contains(
+        &results,
+        &["the remaining faults were skipped", "abandoned_schedule"],
+    );
     assert_eq!(serde_json::from_str::<Results>(&results).unwrap().faults.len(), 1);
 }
 

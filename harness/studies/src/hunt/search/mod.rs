@@ -17,14 +17,12 @@ use super::findings::Finding;
 use super::generator::Generator;
 use super::governor::Governor;
 use super::observed::Observed;
-
 use super::overdue;
 use super::pacing::Pacing;
 use super::record::{Found, Record};
 use super::simulator::{Caught, Simulators};
 use super::strategy::Strategy;
 use super::swarm::Starts;
-
 use super::trial::Trial;
 use crate::executor::capacity::Admission;
 use crate::executor::retention::{results_in, runs_in};
@@ -34,7 +32,6 @@ use crate::executor::{Executor, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output::plural;
-
 use crate::units::Span;
 
 /// The temporary store of the runs, in the hunt's directory.
@@ -138,13 +135,8 @@ pub(super) struct Search<'a> {
     /// The first run that ended without the evidence for a pass.
     pub(super) incomplete: Option<PathBuf>,
     budget: Duration,
-    /// Whether the remaining runs were interrupted, because they exceeded it.
-    is_late: bool,
-    /// Those whose recovery was overdue then.
-    overdue: Vec<PathBuf>,
-    interrupted_runs: u64,
-    /// The runs that skipped faults because a node was slow to serve again, but then recovered.
-    slow_recoveries: u64,
+    /// Once the remaining runs were interrupted for exceeding it, those whose recovery was overdue then.
+    overdue: Option<Vec<PathBuf>>,
     record: Record,
 }
 
@@ -204,10 +196,7 @@ impl<'a> Search<'a> {
             observed: Observed::default(),
             effort: Effort::default(),
             needs_faults,
-            is_late: false,
-            overdue: Vec::new(),
-            interrupted_runs: 0,
-            slow_recoveries: 0,
+            overdue: None,
             budget: options.budget.0,
             record: Record {
                 splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
@@ -330,9 +319,8 @@ impl<'a> Search<'a> {
     fn end_on_time(&mut self) {
         let has_finished_run = self.started > self.executor.running() as u64;
         let is_due = has_finished_run && self.executor.overtime() > self.budget / OVERTIME_SHARES;
-        if is_due && !self.is_late && !self.is_confirming() {
-            self.is_late = true;
-            self.overdue = self.overdue_runs();
+        if is_due && self.overdue.is_none() && !self.is_confirming() {
+            self.overdue = Some(self.overdue_runs());
             self.executor.interrupt();
         }
     }

@@ -99,13 +99,10 @@ impl Search<'_> {
             *failovers += results.failovers.unwrap_or(0);
         }
         let is_complete = !results.interrupted && self.record.weigh_evidence(results);
-        self.interrupted_runs += u64::from(results.interrupted);
-        if results.interrupted && self.overdue.contains(&run) {
-            self.observed.add_overdue(results, &run);
-        }
+        let is_overdue = self.overdue.as_ref().is_some_and(|runs| runs.contains(&run));
+        self.observed.add_ending(results, &run, is_complete, is_overdue);
         self.effort
             .add(&trial.strategy, child.duration, results, is_complete);
-        self.slow_recoveries += u64::from(is_complete && fitted.has_given_up(&results.faults));
         self.stalls.learn(&fitted, results);
         if let Some(rate) = throttle::rate(&fitted, &self.field).filter(|_| !results.interrupted) {
             self.field.throttle.learn(rate, results);
@@ -153,7 +150,7 @@ impl Search<'_> {
         Ok(self.settle(
             stored,
             trial,
-            child.was_interrupted && !(self.is_late && has_failed),
+            child.was_interrupted && !(self.overdue.is_some() && has_failed),
             is_complete,
         ))
     }

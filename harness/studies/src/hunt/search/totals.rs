@@ -1,14 +1,13 @@
 //! What a hunt has tested and omitted so far.
 
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::assessment::{Assessment, Limit};
+use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::hunt::Grid;
 
 use super::Search;
 use crate::hunt::omitted::{Omitted, omitted};
 use crate::hunt::record::{Record, Seen};
 use crate::hunt::{crash_points, report};
-use crate::output::plural;
 
 impl Search<'_> {
     fn seen(&self) -> Seen {
@@ -58,22 +57,6 @@ impl Search<'_> {
             assessment
                 .gaps
                 .extend(self.effort.gap(record.seconds, record.only_crash_points));
-        }
-        if self.interrupted_runs > 0 && record.found.is_none() {
-            let runs = plural(self.interrupted_runs, "run");
-            let detail = format!("the end of the budget interrupted {runs} before the final reads");
-            assessment
-                .limits
-                .push(Limit::of_run("interrupted-runs", detail, None));
-        }
-        if self.slow_recoveries > 0 && record.found.is_none() {
-            let runs = plural(self.slow_recoveries, "run");
-            let detail = format!(
-                "{runs} skipped episodes, because a node took longer than three elections to serve again"
-            );
-            assessment
-                .limits
-                .push(Limit::of_run("slow-recoveries", detail, None));
         }
         assessment
     }
