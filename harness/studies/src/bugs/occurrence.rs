@@ -3,13 +3,39 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_reports::assessment::Finding;
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::results::{FaultRecord, RunResults};
 
 use super::Symptom;
 
 /// Types of fault, such as `kill`.
 pub(crate) type Faults = BTreeSet<String>;
+
+/// A node that crashes within this time of a restart may have failed to recover its data.
+const RECOVERY_NS: u64 = 10_000_000_000;
+
+/// The fault that restarted a node shortly before its crash. Other faults may have begun since.
+fn last_restart<'a>(finding: &Finding, preceding: &[&'a FaultRecord]) -> Option<&'a FaultRecord> {
+    use FaultKind::{CrashLoop, Kill, Power, Terminate, TornWrite};
+    let node = finding
+        .node
+        .as_ref()
+        .filter(|_| finding.kind == FindingKind::Crash)?;
+    let since_ns = finding.time_ns?.saturating_sub(RECOVERY_NS);
+    let restarts = |fault: &FaultRecord| {
+        [CrashLoop, Kill, Power, Terminate, TornWrite]
+            .iter()
+            .any(|kind| kind.name() == fault.kind)
+    };
+    let candidates = preceding
+        .iter()
+        .copied()
+        .filter(|it| restarts(it) && it.nodes.contains(node));
+    candidates
+        .filter(|it| it.felt_ns().end >= since_ns)
+        .max_by_key(|it| it.felt_ns().end)
+}
 
 /// One bug as a run shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +45,8 @@ pub(crate) struct Occurrence {
     pub(crate) summary: String,
     /// The faults that were injected before the finding.
     pub(crate) preceding: Faults,
-    /// Those of them that were in effect during its operations, or else the last one.
+    /// Those of them that were in effect during its operations, or else the last one. For a crash, also the
+    /// one that had just restarted its node.
     pub(crate) suspects: Faults,
     /// The source line of a crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -79,7 +106,11 @@ impl Occurrence {
         let suspects = preceding
             .iter()
             .filter(|it| it.felt_ns().end >= start_ns.min(last_end_ns));
-        let suspects = suspects.map(|it| it.kind.clone()).collect();
+        let suspects = suspects
+            .copied()
+            .chain(last_restart(finding, &preceding))
+            .map(|it| it.kind.clone())
+            .collect();
         let preceding = preceding.iter().map(|it| it.kind.clone()).collect();
         Self {
             location: finding.location.clone(),
@@ -97,5 +128,32 @@ impl Occurrence {
         self.location
             .as_ref()
             .map_or_else(|| self.symptom.selector(), |_| self.title())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples;
+
+    #[test]
+    fn a_crash_suspects_the_fault_that_has_just_restarted_its_node() {
+        let suspects = |restarted: &str, time_ns| {
+            let fault = |kind: &str, start_ns, stop_ns| FaultRecord {
+                kind: kind.to_owned(),
+                nodes: vec![restarted.to_owned()],
+                start_ns,
+                stop_ns,
+                ..FaultRecord::default()
+            };
+            let mut crash = Finding::crash("n1", None, "");
+            crash.time_ns = Some(time_ns);
+            let mut results = samples::run(&[crash]);
+            results.faults = vec![fault("torn-write", 10, Some(20)), fault("hold", 30, None)];
+            Vec::from_iter(Occurrence::all(&results).remove(0).suspects)
+        };
+        assert_eq!(suspects("n1", 40), ["hold", "torn-write"]);
+        assert_eq!(suspects("n2", 40), ["hold"]);
+        assert_eq!(suspects("n1", 40 + RECOVERY_NS), ["hold"]);
     }
 }
