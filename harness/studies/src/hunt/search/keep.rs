@@ -2,7 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_reports::assessment::MissedWrites;
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunResults;
 
@@ -134,14 +136,27 @@ impl Search<'_> {
     }
 }
 
+/// A lost write often shows as a stale read, whose name alone would point at the read mode.
+fn title(results: &RunResults) -> String {
+    let Some(target) = Target::all(results).into_iter().next() else {
+        return "a violation".to_owned();
+    };
+    let has_loss = results
+        .assessment
+        .confirmed()
+        .any(|it| it.missed_writes == Some(MissedWrites::Lost));
+    match has_loss && target.anomaly.as_deref() == Some(AnomalyClass::StaleRead.name()) {
+        true => format!("{target} after lost writes"),
+        false => target.to_string(),
+    }
+}
+
 fn describe(results: &RunResults, run: &Path, strategy: String) -> Found {
     let system_error = results.error_of_system();
     Found {
         what: match system_error {
             Some(error) => error.label().to_owned(),
-            None => Target::all(results)
-                .first()
-                .map_or("a violation".to_owned(), Target::to_string),
+            None => title(results),
         },
         system_error,
         reason: results.reason.clone(),
@@ -168,4 +183,26 @@ fn adopt(found: &mut Found, mut results: RunResults, run: &Path, directory: &Pat
         output::note(&format!("error: {failure}"));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::assessment::{self, FindingKind};
+
+    use super::*;
+    use crate::samples;
+
+    #[test]
+    fn the_title_of_a_stale_read_says_if_the_writes_were_lost() {
+        let title = |missed_writes| {
+            let mut finding = assessment::Finding::new(FindingKind::Violation, "log", "linearizable", "");
+            (finding.anomaly, finding.missed_writes) = (Some("stale-read".to_owned()), Some(missed_writes));
+            title(&samples::run(&[finding]))
+        };
+        assert_eq!(title(MissedWrites::Survived), "log not linearizable (stale-read)");
+        assert_eq!(
+            title(MissedWrites::Lost),
+            "log not linearizable (stale-read) after lost writes"
+        );
+    }
 }
