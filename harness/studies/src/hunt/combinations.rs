@@ -222,6 +222,11 @@ impl Counts {
         count.attempts = count.attempts.saturating_add(1);
     }
 
+    pub(super) fn remove_attempt(&mut self, combination: Combination) {
+        let count = self.0.entry(combination.key()).or_default();
+        count.attempts = count.attempts.saturating_sub(1);
+    }
+
     pub(super) fn add_test(&mut self, combination: Combination) {
         let count = self.0.entry(combination.key()).or_default();
         count.tests = count.tests.saturating_add(1);

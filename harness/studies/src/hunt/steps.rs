@@ -90,15 +90,16 @@ impl Steps {
     /// Counts the episodes of a run that has injected these faults.
     pub(super) fn learn(&mut self, trial: &Trial, faults: &[FaultRecord], known: &mut Counts) {
         let record = |id: usize| faults.iter().find(|it| it.id as usize == id);
-        let scheduled = trial
-            .planned
-            .iter()
-            .filter(|it| it.disturbance + 1 < trial.schedule.events.len());
         for &Planned {
             combination,
             disturbance,
-        } in scheduled
+        } in &trial.planned
         {
+            // The budget has cut this episode off.
+            if disturbance + 1 >= trial.schedule.events.len() {
+                known.remove_attempt(combination);
+                continue;
+            }
             self.counts.add_attempt(combination);
             let has_effect = record(disturbance)
                 .is_some_and(|it| it.proven && it.trigger.is_some() && it.rejection.is_none());
@@ -142,5 +143,9 @@ mod tests {
             known.get(combination).tests
         };
         assert_eq!([learn(disturbance), learn(disturbance + 1)], [0, 1]);
+        let mut cut = trial.clone();
+        cut.schedule.events.clear();
+        steps.learn(&cut, &[], &mut known);
+        assert_eq!(known.get(combination).attempts, 0);
     }
 }
