@@ -163,7 +163,11 @@ impl Episodes<'_> {
                         self.one_in(2),
                     ),
                     State::Rollback => ([PARTITION, ISOLATE], true),
-                    _ => (self.random.choose(&[[KILL, PARTITION], [PARTITION, KILL]]), false),
+                    // The snapshot for a former leader must also replace the writes that only that node has.
+                    _ => (
+                        self.random.choose(&[[KILL, PARTITION], [PARTITION, KILL]]),
+                        state == State::Snapshot && self.one_in(3),
+                    ),
                 };
                 let at = self.served_by(at_leader);
                 let performer = self.inject(&[&variants[..], &OUTAGES].concat(), at)?;
