@@ -14,6 +14,7 @@ use crate::workload::Random;
 /// The acknowledgements that a node misses before it catches up, and those that a probe waits for.
 const MISSED_ACKS: u64 = 20;
 const PROBE_ACKS: u64 = 12;
+const FULL_PACKET_BYTES: u64 = 1_200;
 /// How many combinations in a row may need faults that cannot overlap.
 const IMPOSSIBLE_MAX: u32 = 12;
 
@@ -217,6 +218,11 @@ impl Episodes<'_> {
                 ];
                 nth(1, self.random.choose(&events), &on)
             }
+            // Unlike the negotiation before it, the transfer fills its packets.
+            State::Snapshot if event.is_message() && self.one_in(2) => Trigger {
+                min_bytes: Some(FULL_PACKET_BYTES),
+                ..nth(1 + self.random.below(3), EventKind::Receive, &on)
+            },
             _ => self.any(event, &on),
         };
         // What a node sends before its data is durable then arrives.
