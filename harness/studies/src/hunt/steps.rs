@@ -45,22 +45,34 @@ impl Steps {
         let first = known.draw(field, &included, random)?;
         let state = first.state;
         let kinds = Vec::from_iter(field.kinds.iter().map(|(kind, _)| *kind));
-        let cluster = match state.changes_members() {
+        // Only some runs pay for a flood of writes or a spare node. With both, snapshots carry membership changes.
+        let is_costly = state == State::Snapshot || state.changes_members();
+        let has_both = is_costly && random.below(3) == 0;
+        let is_possible = |wanted: fn(State) -> bool| {
+            wanted(state) || has_both && included.iter().any(|it| wanted(it.state))
+        };
+        let (floods, changes_members) = (
+            is_possible(|it| it == State::Snapshot),
+            is_possible(State::changes_members),
+        );
+        let cluster = match changes_members {
             true => (field.sizes[0], field.cluster(&kinds, random).1),
             false => (random.choose(&field.sizes).max(field.sizes[0]), 0),
         };
-        // Each episode leaves its traces in the logs and snapshots of the next, so their states vary. Only some runs pay for
-        // a flood of writes or a spare node.
+        // Each episode leaves its traces in the logs and snapshots of the next, so their states vary.
         let fits = |it: &Combination| match it.state {
-            State::Snapshot => state == State::Snapshot,
-            other => !other.changes_members() || state.changes_members(),
+            State::Snapshot => floods,
+            other => !other.changes_members() || changes_members,
         };
         let mixed = Vec::from_iter(included.iter().copied().filter(fits));
-        let same = Vec::from_iter(included.iter().copied().filter(|it| it.state == state));
-        let (mut first, is_costly) = (Some(first), state == State::Snapshot || state.changes_members());
+        let costly = mixed
+            .iter()
+            .copied()
+            .filter(|it| it.state == State::Snapshot || it.state.changes_members());
+        let (costly, mut first) = (Vec::from_iter(costly), Some(first));
         let draw = |random: &mut Random| {
             let among = if is_costly && random.below(3) > 0 {
-                &same
+                &costly
             } else {
                 &mixed
             };
@@ -70,7 +82,7 @@ impl Steps {
         let (schedule, load_ms, planned) =
             Episodes::new(field, &kinds, cluster, times, random).compose(draw, load_ms)?;
         let load = match state {
-            State::Snapshot => Load::Flood,
+            _ if floods => Load::Flood,
             _ if field.has_leases() && random.below(5) == 0 => Load::QuietLeases,
             _ => random.choose(&[Load::Light, Load::Light, Load::HotKeys]),
         };
@@ -114,6 +126,18 @@ impl Steps {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn some_runs_have_both_snapshots_and_membership_changes() {
+        let (field, mut random) = (Field::unrestricted("raft"), Random::new(1, "steps"));
+        let (mut steps, mut known) = (Steps::new(&field), Counts::default());
+        let mut trials = (0..100)
+            .filter_map(|_| steps.next((&field, Times::FAST), Focus::ALL, &mut known, 30_000, &mut random));
+        assert!(trials.any(|trial| {
+            let states = || trial.planned.iter().map(|it| it.combination.state);
+            states().any(|it| it == State::Snapshot) && states().any(State::changes_members)
+        }));
+    }
 
     #[test]
     fn an_episode_counts_only_with_its_probe() {
