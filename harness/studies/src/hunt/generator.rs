@@ -250,12 +250,9 @@ impl Generator {
             Shape::Rotation | Shape::LateMessage | Shape::Chain if random.below(5) == 0 => Load::HotKeys,
             _ => Load::Light,
         };
-        // A light load costs little more than starting and checking its cluster, so it lasts longest.
-        let load_ms = match load {
-            _ if self.turn <= SHORT_TURNS => load_ms,
-            Load::Light | Load::IdleLeases => 3 * load_ms,
-            _ => 2 * load_ms,
-        };
+        // A light load costs half as much as the others, so it lasts twice as long.
+        let factor = if self.turn > SHORT_TURNS { 2 } else { 1 };
+        let load_ms = factor * load_ms * if load == Load::Light { 2 } else { 1 };
         let load_ms = load_ms.max(FAILOVERS * times.failover_ms).min(left_ms);
         let (schedule, load_ms) =
             Episodes::new(field, &kinds, (nodes, observers), times, random).generate(shape, load_ms)?;
