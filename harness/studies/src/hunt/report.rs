@@ -10,7 +10,9 @@ use splitbrain_reports::results::RunVerdict;
 use super::combinations::{Combination, Counts};
 use super::effort::Effort;
 use super::findings::Finding;
+use super::observed;
 use super::record::{Found, Record};
+use crate::exit::Exit;
 
 /// The page, in the hunt's directory.
 pub(crate) const PAGE: &str = "hunt.html";
@@ -130,13 +132,13 @@ pub(super) fn bugs(directory: &Path, record: &Record, distinct: &[Finding], othe
         .collect()
 }
 
-/// Unlike a run, a hunt counts a crash as a violation.
+/// `hunt.json` of an earlier release has no assessment.
 fn verdict(record: &Record, assessment: &Assessment) -> RunVerdict {
-    match assessment.verdict() {
+    match observed::exit(assessment) {
         _ if record.found.is_some() => RunVerdict::Violation,
-        RunVerdict::Pass if record.missing_evidence().is_some() => RunVerdict::Unknown,
-        verdict @ (RunVerdict::Pass | RunVerdict::Unknown) => verdict,
-        RunVerdict::HarnessError | RunVerdict::Violation => RunVerdict::Violation,
+        Exit::Violation => RunVerdict::Violation,
+        Exit::Pass if record.missing_evidence().is_none() => RunVerdict::Pass,
+        _ => RunVerdict::Unknown,
     }
 }
 
