@@ -9,6 +9,7 @@ use splitbrain_reports::results::{RunResults, RunVerdict};
 use super::record::Record;
 use crate::exit::Exit;
 use crate::output;
+use crate::verdict::evidence::{RECOVERED, SERVED_AT_THE_END};
 
 /// The union of the findings and warnings of all runs, and the gaps that are still open.
 #[derive(Default)]
@@ -24,6 +25,13 @@ pub(super) struct Observed {
 /// Whether a system has worked. If it fails before that, it may only be misconfigured.
 pub(super) fn has_worked(results: &RunResults) -> bool {
     results.ops.ok > 0 || results.is_only_suite() && !results.faults.is_empty()
+}
+
+fn has_recovered(results: &RunResults) -> bool {
+    let unmet = results.evidence.iter().filter(|it| !it.met).map(|it| &it.name);
+    let mut open = unmet.chain(results.assessment.gaps.iter().map(|it| &it.name));
+    results.evidence.iter().any(|it| it.name == RECOVERED && it.met)
+        && !open.any(|name| SERVED_AT_THE_END.contains(&name.as_str()))
 }
 
 impl Observed {
@@ -47,20 +55,16 @@ impl Observed {
         }
     }
 
-    /// Counts a run that ended early. It opens a gap if it was interrupted while its cluster may have lost its service.
-    pub(super) fn add_ending(
-        &mut self,
-        results: &RunResults,
-        directory: &Path,
-        is_complete: bool,
-        is_overdue: bool,
-    ) {
+    /// Counts a run that ended early. It opens a gap if its cluster was slow to serve again, and was not seen to recover.
+    pub(super) fn add_ending(&mut self, results: &RunResults, directory: &Path, is_overdue: bool) {
         self.interrupted_runs += u64::from(results.interrupted);
-        self.slow_recoveries += u64::from(is_complete && results.abandoned_schedule);
-        if results.interrupted && (is_overdue || results.abandoned_schedule) {
-            let reason = "The hunt ended while a run was waiting for its cluster to serve again; repeat it with `splitbrain repro`";
+        if has_recovered(results) {
+            self.slow_recoveries += u64::from(results.abandoned_schedule);
+        } else if (is_overdue || results.abandoned_schedule) && results.assessment.findings.is_empty() {
+            let reason = "A cluster was slow to serve again, and its run ended before it had recovered; repeat it with `splitbrain repro`";
             self.stalled
-                .insert(results.seed, (directory.to_owned(), reason.to_owned()));
+                .entry(results.seed)
+                .or_insert((directory.to_owned(), reason.to_owned()));
         }
     }
 
@@ -134,6 +138,8 @@ pub(super) fn exit(assessment: &Assessment) -> Exit {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::samples;
 
@@ -168,24 +174,29 @@ mod tests {
     }
 
     #[test]
-    fn an_abandoned_schedule_is_a_limit_if_the_cluster_recovered_and_a_gap_if_that_was_not_checked() {
-        let outcome = |abandoned_schedule, interrupted: bool| {
+    fn an_abandoned_schedule_is_a_limit_if_the_cluster_recovered_and_otherwise_a_gap() {
+        let outcome = |abandoned_schedule, interrupted, met| {
+            let recovered = json!({"name": RECOVERED, "met": met, "required": true, "detail": ""});
+            let evidence = vec![serde_json::from_value(recovered).unwrap()];
             let results = RunResults {
                 abandoned_schedule,
                 interrupted,
+                evidence,
                 ..samples::run(&[])
             };
             let mut observed = Observed::default();
-            observed.add_ending(&results, Path::new("run"), !interrupted, false);
+            observed.add_ending(&results, Path::new("run"), false);
             let assessment = observed.assessment(&Record {
                 runs: 1,
                 ..Record::default()
             });
-            (exit(&assessment), assessment.limits[0].name.clone())
+            (exit(&assessment), assessment.limits.len())
         };
-        assert_eq!(outcome(true, false), (Exit::Pass, "slow-recoveries".to_owned()));
-        assert_eq!(outcome(false, true), (Exit::Pass, "interrupted-runs".to_owned()));
-        assert_eq!(outcome(true, true).0, Exit::Unknown);
+        assert_eq!(outcome(true, false, true), (Exit::Pass, 1));
+        assert_eq!(outcome(true, true, true), (Exit::Pass, 2));
+        assert_eq!(outcome(false, true, false), (Exit::Pass, 1));
+        assert_eq!(outcome(true, true, false), (Exit::Unknown, 1));
+        assert_eq!(outcome(true, false, false), (Exit::Unknown, 0));
     }
 
     #[test]

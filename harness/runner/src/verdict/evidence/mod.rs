@@ -34,7 +34,8 @@ pub const CONTROL_APPLIED: &str = "control-applied";
 pub const FINAL_READS: &str = "final-reads";
 /// The name of the condition that the test suite ran to its end.
 pub const SUITE: &str = "suite-completed";
-const RECOVERED: &str = "recovered";
+/// The name of the condition that the cluster recovered after the faults.
+pub const RECOVERED: &str = "recovered";
 const READ_BACK: &str = "writes-read-back";
 /// The conditions about the state of the cluster after the load.
 pub const AT_THE_END: [&str; 4] = [RECOVERED, FINAL_READS, READ_BACK, SUITE];

@@ -100,7 +100,7 @@ impl Search<'_> {
         }
         let is_complete = !results.interrupted && self.record.weigh_evidence(results);
         let is_overdue = self.overdue.as_ref().is_some_and(|runs| runs.contains(&run));
-        self.observed.add_ending(results, &run, is_complete, is_overdue);
+        self.observed.add_ending(results, &run, is_overdue);
         self.effort
             .add(&trial.strategy, child.duration, results, is_complete);
         self.stalls.learn(&fitted, results);
