@@ -5,6 +5,7 @@ mod launch;
 mod outcomes;
 mod totals;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -108,6 +109,8 @@ pub(super) struct Search<'a> {
     cpu_seconds: f64,
     /// The number of runs that were started.
     started: u64,
+    /// The directories of those that have finished.
+    finished: BTreeSet<PathBuf>,
     /// Which of them, counted from 1, had the defaults of `run`.
     default_runs: Vec<u64>,
     /// Each run has its trial as it was generated, and as it was fitted to the time scale and the budget.
@@ -172,6 +175,7 @@ impl<'a> Search<'a> {
             starts: Starts::new(&field.varied),
             cpu_seconds: 0.0,
             started: 0,
+            finished: BTreeSet::new(),
             default_runs: Vec::new(),
             top_speed: 1,
             rate_limit: None,
@@ -336,7 +340,7 @@ impl<'a> Search<'a> {
     /// Whether a run in progress has stored a finding, which it is repeating at speed 1.
     fn is_confirming(&self) -> bool {
         let mut runs = runs_in(&self.directory.join(TRIED));
-        runs.retain(|run| self.observed.runs().all(|known| known != run));
+        runs.retain(|run| !self.finished.contains(run));
         let mut results = runs.iter().filter_map(|run| results_in(run));
         results.any(|it| it.assessment.findings.iter().any(|finding| !finding.confirmed))
     }

@@ -79,6 +79,9 @@ impl Search<'_> {
         };
         let (results, run) = (&stored.results, stored.directory.clone());
         self.observed.add(results, &run);
+        self.finished.insert(run.clone());
+        self.finished
+            .extend(stored.faster_run.iter().map(|it| it.directory.clone()));
         self.observed.track_stall(results, &run);
         stored
             .faster_run
