@@ -1,7 +1,7 @@
 //! What a hunt has tested and omitted so far.
 
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::assessment::{Assessment, Gap};
 use splitbrain_reports::hunt::Grid;
 
 use super::Search;
@@ -58,6 +58,15 @@ impl Search<'_> {
                 .gaps
                 .extend(self.effort.gap(record.seconds, record.only_crash_points));
         }
+        let unfinished = match self.executor.interrupted() {
+            Some(_) => Some("A signal ended the hunt, so its last runs were not checked.".to_owned()),
+            None => (!self.untried.is_empty())
+                .then(|| format!("No run tested the strategy {}.", self.untried.join(" or "))),
+        };
+        let unfinished = unfinished.filter(|_| record.found.is_none());
+        assessment
+            .gaps
+            .extend(unfinished.map(|detail| Gap::new("unfinished", detail, None)));
         assessment
     }
 
