@@ -54,7 +54,19 @@ fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omi
     });
     let late = Some(search.without_turn()).filter(|it| !it.is_empty());
     let late = late.map(|names| format!("The hunt ended before the turn of {}.", names.join(", ")));
-    strategies.chain(late).chain(values).chain(rate).collect()
+    let workloads = Some(&search.untested_workloads).filter(|it| !it.is_empty());
+    let workloads = workloads.map(|names| {
+        format!(
+            "Workloads without a run: {}. Raise --budget, or use --workload.",
+            names.join(", ")
+        )
+    });
+    strategies
+        .chain(late)
+        .chain(workloads)
+        .chain(values)
+        .chain(rate)
+        .collect()
 }
 
 /// The assessment without the findings that the hunt presents as its result.

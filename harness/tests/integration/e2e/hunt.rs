@@ -176,3 +176,11 @@ fn a_hunt_whose_strategy_was_impossible_is_not_stored_as_a_pass() {
         ],
     );
 }
+
+#[test]
+fn a_hunt_names_the_workloads_that_had_no_run() {
+    let workspace = support::Workspace::new();
+    let hunt = "hunt zab --workload=register,set --nemesis=pause --no-simulator --jobs=1 --budget=1s";
+    let output = workspace.command(hunt).output().unwrap();
+    support::assert_contains(&said(&output), &["Workloads without a run: set."]);
+}

@@ -103,6 +103,8 @@ pub(super) struct Search<'a> {
     only_surveys: bool,
     /// The selected strategies of which no run has injected a fault yet.
     pub(super) untried: Vec<&'static str>,
+    /// The workloads of which no run has been checked yet.
+    pub(super) untested_workloads: Vec<&'static str>,
     stalls: Stalls<Trial>,
     pub(super) starts: Starts,
     /// The CPU time of the runs that have finished.
@@ -171,6 +173,7 @@ impl<'a> Search<'a> {
             crash_points: CrashPoints::new(&field, seed),
             only_surveys: !options.strategy.is_empty(),
             untried,
+            untested_workloads: field.workloads.iter().map(|it| it.name).collect(),
             stalls: Stalls::default(),
             starts: Starts::new(&field.varied),
             cpu_seconds: 0.0,

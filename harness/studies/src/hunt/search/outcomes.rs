@@ -95,6 +95,8 @@ impl Search<'_> {
         let is_decided = |claim: &Claim| claim.verdict != ClaimVerdict::Unknown;
         let is_checked = results.verdict != RunVerdict::HarnessError && results.claims.iter().any(is_decided);
         self.record.runs += u64::from(is_checked);
+        self.untested_workloads
+            .retain(|name| !is_checked || Some(*name) != trial.workload());
         self.record.load_seconds += results.load_seconds;
         self.record.faults += results.faults.len() as u64;
         self.record.ops += results.ops.ok;
