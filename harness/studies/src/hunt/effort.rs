@@ -15,7 +15,7 @@ const EFFECTIVE_MIN: f64 = 0.25;
 const RUNS_MIN: f64 = 6.0;
 const SECONDS_PER_RUN: f64 = 30.0;
 /// A run in which fewer requests succeeded was overloaded.
-const SUCCESSES_MIN: f64 = 0.1;
+pub(super) const SUCCESSES_MIN: f64 = 0.1;
 
 /// The runs of one strategy.
 #[derive(Clone, Copy, Debug, Default, Serialize)]

@@ -9,7 +9,7 @@ use crate::config::usual_rate;
 /// A run has sustained its rate if this share of its requests succeeded. Its faults account for the rest.
 const SUSTAINED: f64 = 0.5;
 /// A run is overloaded below the first share, or below the second if its requests were also slow.
-const FAILING: f64 = 0.05;
+const FAILING: f64 = super::effort::SUCCESSES_MIN;
 const QUEUEING: f64 = 0.25;
 const SLOW_MS: f64 = 100.0;
 /// With fewer requests per second, a run gathers too little evidence.
@@ -71,7 +71,7 @@ impl Throttle {
             // A fault may have caused the failures that set the limit.
             self.limit = self.limit.map(|limit| {
                 if rate >= limit {
-                    (1.5 * limit).round()
+                    (1.5 * limit).round().max(rate)
                 } else {
                     limit
                 }
@@ -112,7 +112,7 @@ mod tests {
             (90, 0.01),
             (2_000, 0.02),
             (2_000, 0.02),
-            (2_000, 0.02),
+            (2_000, 0.08),
             (2_000, 0.9),
             (2_000, 0.3),
         ];
