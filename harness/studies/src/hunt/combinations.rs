@@ -222,19 +222,16 @@ impl Counts {
         count.attempts = count.attempts.saturating_add(1);
     }
 
-    pub(super) fn remove_attempt(&mut self, combination: Combination) {
-        let count = self.0.entry(combination.key()).or_default();
-        count.attempts = count.attempts.saturating_sub(1);
-    }
-
     pub(super) fn add_test(&mut self, combination: Combination) {
         let count = self.0.entry(combination.key()).or_default();
         count.tests = count.tests.saturating_add(1);
     }
 
-    /// Draws a combination by the weight of its fault, and prefers those that were tested or attempted less.
+    /// Draws a combination by the weight of its fault, and prefers those that were tested or attempted less. Those that
+    /// were already `drawn` may not have run yet.
     pub(super) fn draw(
         &self,
+        drawn: &Self,
         field: &Field,
         among: &[Combination],
         random: &mut Random,
@@ -247,7 +244,8 @@ impl Counts {
                 .find(|(kind, _)| *kind == it.fault)
                 .map_or(0, |it| it.1);
             let of_fault = of_fault * if it.interrupts() { INTERRUPTION_FACTOR } else { 1 };
-            let uses = 1 + u64::from(attempts) + ATTEMPTS_PER_TEST * u64::from(tests);
+            let uses =
+                1 + u64::from(attempts.max(drawn.get(*it).attempts)) + ATTEMPTS_PER_TEST * u64::from(tests);
             (SCALE * u64::from(of_fault) / it.state.siblings(field) / uses.saturating_mul(uses)).max(1)
         };
         let weights = Vec::from_iter(among.iter().map(weight));
@@ -270,7 +268,9 @@ mod tests {
         counts.add_attempt(among[1]);
         counts.add_attempt(among[2]);
         counts.add_test(among[2]);
-        let drawn = Vec::from_iter((0..500).filter_map(|_| counts.draw(&field, among, &mut random)));
+        let drawn = Vec::from_iter(
+            (0..500).filter_map(|_| counts.draw(&Counts::default(), &field, among, &mut random)),
+        );
         let times = |at: usize| drawn.iter().filter(|it| **it == among[at]).count();
         assert!(times(0) > times(1) && times(1) > times(2) && times(2) > 0);
     }

@@ -277,7 +277,7 @@ impl Generator {
         &mut self,
         focus: Focus,
         (field, times): (&Field, Times),
-        corpus: &mut Corpus,
+        corpus: &Corpus,
         (load_ms, left_ms): (u64, u64),
     ) -> Option<Trial> {
         let factor = if self.turn > SHORT_TURNS { 3 } else { 2 };
@@ -285,7 +285,7 @@ impl Generator {
         (self.steps).next(
             (field, times),
             focus,
-            &mut corpus.combinations,
+            &corpus.combinations,
             load_ms,
             &mut self.random,
         )

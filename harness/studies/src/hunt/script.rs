@@ -52,6 +52,10 @@ impl Script {
         }
     }
 
+    pub(super) fn next_id(&self) -> usize {
+        self.faults.len()
+    }
+
     /// How long it will probably take.
     pub(super) fn expected_ms(&self) -> u64 {
         self.now_ms + self.waits_ms

@@ -15,6 +15,8 @@ pub(super) struct Steps {
     pub(super) all: Vec<Combination>,
     /// The counts of this hunt. The corpus has those of all hunts.
     pub(super) counts: Counts,
+    /// How often this hunt has drawn each, even if the episode was impossible or never began.
+    drawn: Counts,
 }
 
 impl Steps {
@@ -26,6 +28,7 @@ impl Steps {
                 Combination::all(field)
             },
             counts: Counts::default(),
+            drawn: Counts::default(),
         }
     }
 
@@ -34,7 +37,7 @@ impl Steps {
         &mut self,
         (field, times): (&Field, Times),
         focus: Focus,
-        known: &mut Counts,
+        known: &Counts,
         load_ms: u64,
         random: &mut Random,
     ) -> Option<Trial> {
@@ -42,7 +45,7 @@ impl Steps {
             return None;
         }
         let included = Vec::from_iter(self.all.iter().copied().filter(|it| (focus.includes)(it.state)));
-        let first = known.draw(field, &included, random)?;
+        let first = known.draw(&self.drawn, field, &included, random)?;
         let state = first.state;
         let kinds = Vec::from_iter(field.kinds.iter().map(|(kind, _)| *kind));
         // Only some runs pay for a flood of writes or a spare node. With both, snapshots carry membership changes.
@@ -76,8 +79,10 @@ impl Steps {
             } else {
                 &mixed
             };
-            let drawn = first.take().or_else(|| known.draw(field, among, random));
-            drawn.inspect(|it| known.add_attempt(*it))
+            let drawn = first
+                .take()
+                .or_else(|| known.draw(&self.drawn, field, among, random));
+            drawn.inspect(|it| self.drawn.add_attempt(*it))
         };
         let (schedule, load_ms, planned) =
             Episodes::new(field, &kinds, cluster, times, random).compose(draw, load_ms)?;
@@ -102,20 +107,21 @@ impl Steps {
     /// Counts the episodes of a run that has injected these faults.
     pub(super) fn learn(&mut self, trial: &Trial, faults: &[FaultRecord], known: &mut Counts) {
         let record = |id: usize| faults.iter().find(|it| it.id as usize == id);
+        let reached = trial
+            .planned
+            .iter()
+            .filter(|it| faults.iter().any(|fault| fault.id as usize >= it.first));
         for &Planned {
             combination,
+            first,
             disturbance,
-        } in &trial.planned
+        } in reached
         {
-            // The budget has cut this episode off.
-            if disturbance + 1 >= trial.schedule.events.len() {
-                known.remove_attempt(combination);
-                continue;
-            }
             self.counts.add_attempt(combination);
-            let has_effect = record(disturbance)
-                .is_some_and(|it| it.proven && it.trigger.is_some() && it.rejection.is_none());
-            if has_effect && record(disturbance + 1).is_some() {
+            known.add_attempt(combination);
+            let is_injected = |id| record(id).is_some_and(|it| it.rejection.is_none());
+            let has_effect = record(disturbance).is_some_and(|it| it.proven && it.trigger.is_some());
+            if has_effect && (first..=disturbance + 1).all(is_injected) {
                 self.counts.add_test(combination);
                 known.add_test(combination);
             }
@@ -130,9 +136,9 @@ mod tests {
     #[test]
     fn some_runs_have_both_snapshots_and_membership_changes() {
         let (field, mut random) = (Field::unrestricted("raft"), Random::new(1, "steps"));
-        let (mut steps, mut known) = (Steps::new(&field), Counts::default());
+        let (mut steps, known) = (Steps::new(&field), Counts::default());
         let mut trials = (0..100)
-            .filter_map(|_| steps.next((&field, Times::FAST), Focus::ALL, &mut known, 30_000, &mut random));
+            .filter_map(|_| steps.next((&field, Times::FAST), Focus::ALL, &known, 30_000, &mut random));
         assert!(trials.any(|trial| {
             let states = || trial.planned.iter().map(|it| it.combination.state);
             states().any(|it| it == State::Snapshot) && states().any(State::changes_members)
@@ -140,36 +146,37 @@ mod tests {
     }
 
     #[test]
-    fn an_episode_counts_only_with_its_probe() {
-        let field = Field::unrestricted("raft");
-        let (mut steps, mut known) = (Steps::new(&field), Counts::default());
+    fn an_episode_is_an_attempt_once_it_begins_and_a_test_with_its_state_and_its_probe() {
+        let (field, mut random) = (Field::unrestricted("raft"), Random::new(1, "steps"));
+        let mut steps = Steps::new(&field);
         let trial = steps
             .next(
                 (&field, Times::FAST),
-                Focus::ALL,
-                &mut known,
-                30_000,
-                &mut Random::new(1, "steps"),
+                Focus::CHANGES,
+                &Counts::default(),
+                1,
+                &mut random,
             )
             .unwrap();
         let Planned {
             combination,
             disturbance,
+            ..
         } = trial.planned[0];
-        let mut learn = |last: usize| {
+        let mut learn = |ids: std::ops::Range<usize>| {
             let record = |id| FaultRecord {
                 id: id as u32,
                 proven: true,
                 trigger: Some(String::new()),
                 ..FaultRecord::default()
             };
-            steps.learn(&trial, &Vec::from_iter((0..=last).map(record)), &mut known);
-            known.get(combination).tests
+            let mut known = Counts::default();
+            steps.learn(&trial, &Vec::from_iter(ids.map(record)), &mut known);
+            (known.get(combination).attempts, known.get(combination).tests)
         };
-        assert_eq!([learn(disturbance), learn(disturbance + 1)], [0, 1]);
-        let mut cut = trial.clone();
-        cut.schedule.events.clear();
-        steps.learn(&cut, &[], &mut known);
-        assert_eq!(known.get(combination).attempts, 0);
+        assert_eq!(learn(0..0), (0, 0));
+        assert_eq!(learn(0..disturbance + 1), (1, 0));
+        assert_eq!(learn(1..disturbance + 2), (1, 0));
+        assert_eq!(learn(0..disturbance + 2), (1, 1));
     }
 }

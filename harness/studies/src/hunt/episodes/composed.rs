@@ -22,6 +22,8 @@ const IMPOSSIBLE_MAX: u32 = 12;
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::hunt) struct Planned {
     pub(in crate::hunt) combination: Combination,
+    /// The id of its first fault.
+    pub(in crate::hunt) first: usize,
     /// The id of the combination's fault. The probe begins with the next.
     pub(in crate::hunt) disturbance: usize,
 }
@@ -48,6 +50,7 @@ impl Episodes<'_> {
             if let Some(disturbance) = self.combination(combination) {
                 planned.push(Planned {
                     combination,
+                    first: before.next_id(),
                     disturbance,
                 });
                 self.script.end_episode();
