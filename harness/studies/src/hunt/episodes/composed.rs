@@ -1,6 +1,7 @@
 //! The episode of a combination: it provokes a state, injects a fault, and then makes the cluster depend on the target.
 
 use splitbrain_nemesis::node::NodeSet;
+use splitbrain_nemesis::schedule::MembershipVariant::{LeaderLeaves, Leave};
 use splitbrain_nemesis::schedule::{EventKind, FaultKind, FaultVariant, FileOp, Schedule, Trigger};
 
 use super::{
@@ -123,6 +124,10 @@ impl Episodes<'_> {
         removes_uninvolved: bool,
     ) -> Option<Provoked> {
         let (mut provoked, served) = (Provoked::default(), self.served());
+        self.leaving = u16::from(matches!(
+            state,
+            State::Change(FaultVariant::Membership(Leave | LeaderLeaves))
+        ));
         let uninvolved = if removes_uninvolved { self.minority() } else { 0 };
         // Only holds can overlap with a fault of their own type.
         let mut outages = OUTAGES.to_vec();
@@ -278,7 +283,8 @@ impl Episodes<'_> {
                 Some(fault) => this.script.selector("others", fault) + " healthy",
                 None => "healthy".to_owned(),
             };
-            let removed = self.remove_several(self.minority(), &OUTAGES, at, others);
+            // Of two members, one must then stop serving, although the node that has left is still running.
+            let removed = self.remove_several(self.minority().max(1), &OUTAGES, at, others);
             (!removed.is_empty()).then_some(())?;
             self.heal_all(&std::mem::replace(&mut out, removed));
             self.script.wait(SETTLE_MS);
@@ -318,6 +324,6 @@ impl Episodes<'_> {
     }
 
     fn minority(&self) -> u16 {
-        (self.nodes - 1) / 2
+        (self.nodes - self.leaving - 1) / 2
     }
 }

@@ -76,6 +76,8 @@ pub(super) struct Episodes<'a> {
     /// The types of fault that the run may have.
     kinds: &'a [FaultKind],
     nodes: u16,
+    /// How many of them the current episode has removed from the membership.
+    leaving: u16,
     /// Whether two nodes are a minority.
     removes_pairs: bool,
     script: Script,
@@ -128,6 +130,7 @@ impl<'a> Episodes<'a> {
             field,
             kinds,
             nodes,
+            leaving: 0,
             removes_pairs: nodes >= 5 || observers > 0,
             script: Script::new(times, nodes),
             random,
