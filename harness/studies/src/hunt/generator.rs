@@ -387,10 +387,16 @@ mod tests {
     use crate::hunt::strategy::{rotation, turns};
     use crate::options::TestOptions;
 
+    fn all_turns() -> Vec<Strategy> {
+        let mut turns = rotation();
+        turns.insert(12, Strategy::Mutation);
+        turns
+    }
+
     /// Checks that `run` accepts each generated run, and returns their strategies.
     fn strategies(field: &Field, turns: u64) -> BTreeSet<String> {
         let directory = tempfile::tempdir().unwrap();
-        let (mut generator, mut corpus) = (Generator::new(1, field, rotation()), Corpus::new("test"));
+        let (mut generator, mut corpus) = (Generator::new(1, field, all_turns()), Corpus::new("test"));
         let times = Times::FAST;
         let lines = [
             (2, "n1", "lost contact with n2"),
@@ -416,7 +422,7 @@ mod tests {
 
     #[test]
     fn every_strategy_generates_valid_runs() {
-        let all: BTreeSet<_> = rotation().iter().map(|it| it.name().to_owned()).collect();
+        let all: BTreeSet<_> = all_turns().iter().map(|it| it.name().to_owned()).collect();
         for system in ["raft", "zab", "etcd"] {
             let (mut field, mut all) = (Field::unrestricted(system), all.clone());
             let step = |op| Trigger {

@@ -13,7 +13,7 @@ pub(super) enum Strategy {
     Episodes(Shape),
     /// Timed faults. Each workload gets one such run first.
     Bursts,
-    /// A variation of a run that reached new coverage.
+    /// A variation of a run that reached new coverage. It has found no measured bug, so it must be selected.
     Mutation,
     Crashes,
     /// Many clients on few keys, without faults.
@@ -66,7 +66,7 @@ pub(super) fn rotation() -> Vec<Strategy> {
     let others = Shape::ALL
         .map(Strategy::Episodes)
         .into_iter()
-        .chain([Strategy::Pairs, Strategy::Mutation]);
+        .chain([Strategy::Pairs]);
     let others = Vec::from_iter(others);
     let other = |turn: usize| others[turn % others.len()];
     let round = |round: usize| {
@@ -120,6 +120,7 @@ pub(super) fn turns(wanted: &[String]) -> Result<Vec<Strategy>> {
     }
     let mut all = rotation();
     all.extend(Focus::RELEASED.map(Strategy::Steps));
+    all.push(Strategy::Mutation);
     all.sort_by_key(|it| it.name());
     all.dedup_by_key(|it| it.name());
     let find = |name: &String| names::find("strategy", name, &all, |it| it.name()).copied();
