@@ -337,7 +337,7 @@ fn how_often(extras: &Extras) -> String {
     if let Some((failed, runs)) = extras.confirmed {
         let _ = write!(
             text,
-            "After it was minimized, the test failed in {failed} of {runs} confirmation runs. "
+            "After it was minimized, the test failed in {failed} of {runs} further runs. "
         );
     }
     let attempts = || extras.attempts.iter();
@@ -552,7 +552,7 @@ mod tests {
             "| 3 | `read -> 4` | 20.000 | 30.000 | ✗ |",
             "The first operation above began at 1.00.",
             "- from 0.00 until 1.00, on n2: ",
-            "failed in 5 of 6 confirmation runs",
+            "failed in 5 of 6 further runs",
             "in 1 of 4 runs with the same load and faults. 1 run found another violation. 1 run ended without a verdict.",
             "Ask the reporter for `sh`.",
             "splitbrain run --system etcd --option binary=sh --nodes 3 ",

@@ -398,7 +398,11 @@ fn measure(
             Err(Stop::Budget) if bench.player.runs() > 0 => break,
             Err(stop) => return Err(stop),
         };
-        let is_reliable = !has_episodes || measured.is_reliable();
+        // The original may fail more often than an episode that has passed once.
+        let is_reliable = match is_episode {
+            true => measured.tally.failed == measured.tally.of,
+            false => !has_episodes || measured.is_reliable(),
+        };
         let is_better = best
             .as_ref()
             .is_none_or(|it| it.measured.tally.rate() < measured.tally.rate());

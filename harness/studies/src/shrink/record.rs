@@ -234,7 +234,7 @@ impl Shrunk {
                 "No smaller run could be confirmed, so the run is unchanged: it failed again in {}.",
                 self.again
             ),
-            _ => format!("The shrunk run failed in {} confirmation runs.", self.again),
+            _ => format!("The shrunk run failed in {} further runs.", self.again),
         };
         let counted = match self.counted == self.target.to_string() || self.counted.is_empty() {
             true => String::new(),
@@ -286,7 +286,7 @@ impl Shrunk {
         let (was, is) = (&self.before, &self.after);
         format!(
             "shrunk from {}: {} -> {} faults, {} -> {} ms of load, {} -> {} nodes, {} -> {} client threads, \
-             {} -> {} ops; it failed in {} of {} confirmation runs (shrunk.json lists the steps)",
+             {} -> {} ops; it failed in {} of {} further runs (shrunk.json lists the steps)",
             self.from.display(),
             was.faults,
             is.faults,
