@@ -338,6 +338,7 @@ fn measure(
     if options.any_anomaly {
         bugs = bugs.iter().map(Bug::of_any_kind).collect();
     }
+    let mut rejected = Vec::new();
     if !options.same_nodes {
         for (what, setup) in diagnosis::candidates(stored) {
             // Half of the budget is kept for the original run, and for shrinking.
@@ -351,6 +352,9 @@ fn measure(
                         measured,
                         origin: Origin::Diagnosis,
                     }));
+                }
+                Ok(None) if bench.steps.last().is_some_and(|it| it.tally.failed > 0) => {
+                    rejected.push((what, setup))
                 }
                 // A fault may name a node that only an earlier one adds.
                 Ok(None) | Err(Stop::Budget | Stop::Failed(Failure::Input(_))) => {}
@@ -422,6 +426,19 @@ fn measure(
             break;
         }
     }
+    // A part that fails sometimes is better than an original that does not.
+    for (what, setup) in rejected {
+        if best.is_none() {
+            let measured = match bench.measure(&what, &setup, &bugs, Goal::Rate) {
+                Err(Stop::Budget) => None,
+                measured => measured?,
+            };
+            best = measured.map(|measured| Whole {
+                measured,
+                origin: Origin::Diagnosis,
+            });
+        }
+    }
     Ok(best)
 }
 
@@ -438,7 +455,8 @@ fn never_again(stored: &Stored, folder: &Path, bench: &Bench) -> Exit {
              `splitbrain repro {path} --runs 20`"
         ),
         failed => format!(
-            "parts of {path} failed in {failed} of {runs}, which is too few to shrink it\n  to fix it: raise --budget"
+            "parts of {path} failed in {failed} of {runs}, which is too few to shrink it\n  to fix it: shrink \
+             it again, with a larger --budget if that has ended"
         ),
     };
     for other in &bench.others {
