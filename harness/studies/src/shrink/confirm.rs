@@ -126,7 +126,7 @@ impl Trials {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::fs;
     use std::path::{Path, PathBuf};
 
@@ -255,9 +255,28 @@ mod tests {
         }
     }
 
-    type Rate = fn(&Setup) -> f64;
+    pub(in crate::shrink) type Rate = fn(&Setup) -> f64;
 
-    const WHOLE: &str =
+    /// Runs without a budget that fail at this rate.
+    pub(in crate::shrink) fn bench(rate: Rate, seed: u64) -> Bench {
+        let fake = Fake {
+            store: None,
+            random: Random::new(seed, "runs"),
+            rate,
+            runs: 0,
+            elapsed: Duration::ZERO,
+            budget: HOURS,
+            interrupted_after: u32::MAX,
+        };
+        Bench::new(
+            Box::new(fake),
+            Progress::silent(),
+            String::new(),
+            vec![target("log", "lost-write")],
+        )
+    }
+
+    pub(crate) const WHOLE: &str =
         "splitbrain run --nemesis partition,kill --keys 64 --concurrency 60 --time-limit 12s --seed 3";
 
     /// Shrinks a whole by runs of such a rate.

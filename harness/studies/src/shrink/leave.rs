@@ -6,10 +6,11 @@ use splitbrain_reports::assessment::FindingKind;
 
 use super::record::{End, Other, Shrunk, Size};
 use super::rule;
+use super::start::Origin;
 use super::stored::Stored;
 use super::target::Target;
+use super::tidy;
 use super::trial::Trials;
-use super::{Origin, tidy};
 use crate::executor::retention::{move_run, update_paths};
 use crate::failure::Result;
 use crate::output;

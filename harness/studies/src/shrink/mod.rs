@@ -26,6 +26,7 @@ mod measure;
 mod player;
 mod progress;
 mod setup;
+mod start;
 mod steps;
 mod stored;
 mod timeline;
@@ -36,16 +37,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use splitbrain_nemesis::schedule::Schedule;
 
 use self::bug::Bug;
 pub(crate) use self::episodes::REST_MS;
 use self::leave::{Found, leave};
-use self::measure::{Goal, Measured};
+use self::measure::Measured;
 use self::player::{Player, Stop};
 use self::progress::Progress;
 use self::record::End;
-use self::setup::Setup;
+use self::start::Whole;
 use self::stored::Stored;
 use self::target::Target;
 use self::trial::{Bench, Trials};
@@ -63,8 +63,6 @@ const TRIED: &str = "tried";
 /// The default budget: this many times the length of the run, and at least this long.
 const BUDGET_RUNS: u32 = 40;
 const BUDGET_MIN: Span = Span::seconds(20 * 60);
-/// A schedule with at most this many faults is tried as it is before its episodes are repeated.
-const FEW_FAULTS: usize = 6;
 /// What is added to the name of a run.
 const SUFFIX: &str = "-shrunk";
 
@@ -260,24 +258,6 @@ fn try_smaller(trials: &mut Trials) -> (End, Option<Failure>) {
     }
 }
 
-/// The whole as it fails again.
-struct Whole {
-    measured: Measured,
-    origin: Origin,
-}
-
-/// The test from which the reductions start.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Origin {
-    Original,
-    /// The original, with faults at the nodes that it targeted.
-    SameNodes,
-    /// A part of the original.
-    Diagnosis,
-    /// Some or all of its triggered faults, repeated.
-    Episode,
-}
-
 /// Measures the run at each speed, until it fails in most of its repetitions.
 ///
 /// An accelerated failure counts only if it recurs at speed 1, which squares the reproduction rate. For a rare failure, the
@@ -321,125 +301,11 @@ fn measure(
     stored: &Stored,
     bench: &mut Bench,
 ) -> std::result::Result<Option<Whole>, Stop> {
-    let drawn = (&stored.test.schedule, false, "the original run");
-    let named = (
-        &stored.as_played,
-        true,
-        "the original run, targeting the same nodes",
-    );
-    let mut ways: Vec<(&Schedule, bool, &str)> = Vec::new();
-    if !options.same_nodes {
-        ways.push(drawn);
-    }
-    if options.same_nodes || stored.names_nodes() {
-        ways.push(named);
-    }
     let mut bugs = sought(options, stored).map_err(Stop::Failed)?;
     if options.any_anomaly {
         bugs = bugs.iter().map(Bug::of_any_kind).collect();
     }
-    let mut rejected = Vec::new();
-    if !options.same_nodes {
-        for (what, setup) in diagnosis::candidates(stored) {
-            // Half of the budget is kept for the original run, and for shrinking.
-            let player = &bench.player;
-            if player.elapsed() + 2 * player.estimate(&setup) > player.left() {
-                continue;
-            }
-            match bench.measure(&what, &setup, &bugs, Goal::Reliable) {
-                Ok(Some(measured)) => {
-                    return Ok(Some(Whole {
-                        measured,
-                        origin: Origin::Diagnosis,
-                    }));
-                }
-                Ok(None) if bench.steps.last().is_some_and(|it| it.tally.failed > 0) => {
-                    rejected.push((what, setup))
-                }
-                // A fault may name a node that only an earlier one adds.
-                Ok(None) | Err(Stop::Budget | Stop::Failed(Failure::Input(_))) => {}
-                Err(stop) => return Err(stop),
-            }
-        }
-    }
-    let mut ways: Vec<_> = ways
-        .into_iter()
-        .map(|(schedule, same_nodes, what)| {
-            (
-                what.to_owned(),
-                Setup::new(&stored.test, schedule.clone()),
-                same_nodes,
-            )
-        })
-        .collect();
-    let episodes = if options.same_nodes {
-        Vec::new()
-    } else {
-        episodes::candidates(stored)
-    };
-    let has_episodes = !episodes.is_empty();
-    let place = if stored.test.schedule.events.len() > FEW_FAULTS {
-        0
-    } else {
-        ways.len()
-    };
-    ways.splice(
-        place..place,
-        episodes.into_iter().map(|(what, setup)| (what, setup, false)),
-    );
-    let mut best: Option<Whole> = None;
-    for (what, setup, same_nodes) in ways {
-        // Half of the budget is kept for the original run, and for shrinking.
-        let (player, is_episode) = (&bench.player, has_episodes && setup.is_repeated());
-        if is_episode && player.elapsed() + 2 * player.estimate(&setup) > player.left() {
-            continue;
-        }
-        let measured = match bench.measure(&what, &setup, &bugs, Goal::Rate) {
-            Ok(Some(measured)) => measured,
-            Ok(None) => continue,
-            // An episode may name a node that only an earlier fault adds.
-            Err(Stop::Failed(Failure::Input(_))) if is_episode => continue,
-            Err(Stop::Budget) if bench.player.runs() > 0 => break,
-            Err(stop) => return Err(stop),
-        };
-        // The original may fail more often than an episode that has passed once.
-        let is_reliable = match is_episode {
-            true => measured.tally.failed == measured.tally.of,
-            false => !has_episodes || measured.is_reliable(),
-        };
-        let is_better = best
-            .as_ref()
-            .is_none_or(|it| it.measured.tally.rate() < measured.tally.rate());
-        let origin = match same_nodes {
-            true => Origin::SameNodes,
-            false if is_episode => Origin::Episode,
-            false => Origin::Original,
-        };
-        let whole = Whole { measured, origin };
-        let unused = if is_better {
-            best.replace(whole)
-        } else {
-            Some(whole)
-        };
-        unused.inspect(|unused| crate::executor::retention::remove(&unused.measured.best.folder));
-        if is_reliable {
-            break;
-        }
-    }
-    // A part that fails sometimes is better than an original that does not.
-    for (what, setup) in rejected {
-        if best.is_none() {
-            let measured = match bench.measure(&what, &setup, &bugs, Goal::Rate) {
-                Err(Stop::Budget) => None,
-                measured => measured?,
-            };
-            best = measured.map(|measured| Whole {
-                measured,
-                origin: Origin::Diagnosis,
-            });
-        }
-    }
-    Ok(best)
+    start::choose(&start::candidates(stored, options.same_nodes), &bugs, bench)
 }
 
 /// Says that there is nothing to go by.
@@ -489,6 +355,8 @@ fn tidy(folder: &Path) {
 #[cfg(test)]
 mod tests {
     use super::rule::Tally;
+    use super::setup::Setup;
+    use super::start::Origin;
     use super::trial::Best;
     use super::*;
     use crate::config::configure;

@@ -1,0 +1,182 @@
+//! Choosing the test from which the reductions start.
+
+use splitbrain_nemesis::schedule::Schedule;
+
+use super::bug::Bug;
+use super::measure::{Goal, Measured};
+use super::player::Stop;
+use super::setup::Setup;
+use super::stored::Stored;
+use super::trial::Bench;
+use super::{diagnosis, episodes};
+use crate::executor::retention::remove;
+use crate::failure::Failure;
+
+/// A schedule with at most this many faults is tried as it is before its episodes are repeated.
+const FEW_FAULTS: usize = 6;
+
+/// The chosen test, and how often it failed.
+pub(super) struct Whole {
+    pub(super) measured: Measured,
+    pub(super) origin: Origin,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    Original,
+    /// The original, with faults at the nodes that it targeted.
+    SameNodes,
+    /// A part of the original.
+    Diagnosis,
+    /// Some or all of its triggered faults, repeated.
+    Episode,
+}
+
+/// A test with its description.
+type Candidate = (Origin, String, Setup);
+
+/// The tests to measure, in order.
+pub(super) fn candidates(stored: &Stored, same_nodes: bool) -> Vec<Candidate> {
+    let whole = |origin, what: &str, schedule: &Schedule| {
+        (
+            origin,
+            what.to_owned(),
+            Setup::new(&stored.test, schedule.clone()),
+        )
+    };
+    let named = whole(
+        Origin::SameNodes,
+        "the original run, targeting the same nodes",
+        &stored.as_played,
+    );
+    if same_nodes {
+        return vec![named];
+    }
+    let mut all = vec![whole(Origin::Original, "the original run", &stored.test.schedule)];
+    all.extend(stored.names_nodes().then_some(named));
+    let parts = |origin, parts: Vec<_>| parts.into_iter().map(move |(what, setup)| (origin, what, setup));
+    let place = if stored.test.schedule.events.len() > FEW_FAULTS {
+        0
+    } else {
+        all.len()
+    };
+    all.splice(place..place, parts(Origin::Episode, episodes::candidates(stored)));
+    parts(Origin::Diagnosis, diagnosis::candidates(stored))
+        .chain(all)
+        .collect()
+}
+
+/// Measures the candidates until one fails often enough, and otherwise returns the best. `None` if none shows one of the bugs.
+pub(super) fn choose(
+    candidates: &[Candidate],
+    bugs: &[Bug],
+    bench: &mut Bench,
+) -> Result<Option<Whole>, Stop> {
+    let has_episodes = candidates.iter().any(|it| it.0 == Origin::Episode);
+    let (mut best, mut rejected): (Option<Whole>, _) = (None, None);
+    for (origin, what, setup) in candidates {
+        let (origin, player) = (*origin, &bench.player);
+        let is_part = [Origin::Diagnosis, Origin::Episode].contains(&origin);
+        // Half of the budget is kept for the original run, and for shrinking.
+        if is_part && player.elapsed() + 2 * player.estimate(setup) > player.left() {
+            continue;
+        }
+        let goal = if origin == Origin::Diagnosis {
+            Goal::Reliable
+        } else {
+            Goal::Rate
+        };
+        let measured = match bench.measure(what, setup, bugs, goal) {
+            Ok(Some(measured)) => measured,
+            Ok(None) => {
+                if bench.steps.last().is_some_and(|it| it.tally.failed > 0) {
+                    rejected.get_or_insert((origin, what, setup));
+                }
+                continue;
+            }
+            // A fault may name a node that only an earlier one adds.
+            Err(Stop::Failed(Failure::Input(_))) if is_part => continue,
+            Err(Stop::Budget) if origin == Origin::Diagnosis => continue,
+            Err(Stop::Budget) if bench.player.runs() > 0 => return Ok(best),
+            Err(stop) => return Err(stop),
+        };
+        // The original may fail more often than a part that has passed once.
+        let is_enough = match is_part {
+            true => measured.tally.failed == measured.tally.of,
+            false => !has_episodes || measured.is_reliable(),
+        };
+        let is_better = best
+            .as_ref()
+            .is_none_or(|it| it.measured.tally.rate() < measured.tally.rate());
+        let whole = Whole { measured, origin };
+        let unused = if is_better {
+            best.replace(whole)
+        } else {
+            Some(whole)
+        };
+        unused.inspect(|it| remove(&it.measured.best.folder));
+        if is_enough {
+            break;
+        }
+    }
+    // A part that fails sometimes is better than an original that does not.
+    let Some((origin, what, setup)) = rejected.filter(|_| best.is_none()) else {
+        return Ok(best);
+    };
+    match bench.measure(what, setup, bugs, Goal::Rate) {
+        Err(Stop::Budget) => Ok(None),
+        measured => Ok(measured?.map(|measured| Whole { measured, origin })),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::num::NonZeroU32;
+
+    use super::*;
+    use crate::config::configure;
+    use crate::options::TestOptions;
+    use crate::shrink::confirm::tests::{Rate, WHOLE, bench};
+    use crate::shrink::target::tests::target;
+
+    /// The choices for 20 seeds between a repeated part and the original.
+    fn choices(part: Origin, rate: Rate) -> Vec<Whole> {
+        let test = configure(TestOptions::from_command(WHOLE).unwrap()).unwrap();
+        let whole = Setup::new(&test, test.schedule.clone());
+        let candidates = [
+            (part, String::new(), whole.repeated(NonZeroU32::new(2).unwrap())),
+            (Origin::Original, String::new(), whole),
+        ];
+        let bugs = [Bug::Shown(vec![target("log", "lost-write")])];
+        (0..20)
+            .filter_map(|seed| choose(&candidates, &bugs, &mut bench(rate, seed)).ok().flatten())
+            .collect()
+    }
+
+    #[test]
+    fn an_episode_that_has_passed_does_not_replace_an_original_that_always_fails() {
+        let chosen = choices(
+            Origin::Episode,
+            |setup| if setup.is_repeated() { 0.6 } else { 1.0 },
+        );
+        assert_eq!(chosen.len(), 20);
+        assert!(
+            chosen
+                .iter()
+                .all(|it| it.measured.tally.failed == it.measured.tally.of)
+        );
+    }
+
+    #[test]
+    fn a_diagnosis_that_has_passed_is_used_if_the_original_does_not_fail() {
+        let chosen = choices(
+            Origin::Diagnosis,
+            |setup| if setup.is_repeated() { 0.7 } else { 0.0 },
+        );
+        assert!(
+            chosen
+                .iter()
+                .any(|it| it.measured.tally.failed < it.measured.tally.of)
+        );
+    }
+}
