@@ -30,8 +30,12 @@ pub(super) enum State {
     Recovery,
     /// A node receives the writes that it has missed.
     CatchUp,
+    /// It has missed so many that they take several messages.
+    Backlog,
     /// It has missed so many that it probably needs a snapshot.
     Snapshot,
+    /// A follower replaces its files under heavy writes.
+    Compaction,
     /// A former leader returns with writes that no other node has.
     Rollback,
     /// All nodes restart.
@@ -60,7 +64,9 @@ impl State {
             (Self::Election, properties.has_leader),
             (Self::Recovery, can_crash),
             (Self::CatchUp, true),
+            (Self::Backlog, !field.is_driverless()),
             (Self::Snapshot, !field.is_driverless()),
+            (Self::Compaction, !field.is_driverless() && field.has_kind(Power)),
             (
                 Self::Rollback,
                 properties.has_leader && has_any(&[Partition, Hold]),
@@ -93,6 +99,10 @@ impl State {
         possible.map(|(state, _)| state).collect()
     }
 
+    pub(super) fn needs_flood(self) -> bool {
+        matches!(self, Self::Backlog | Self::Snapshot | Self::Compaction)
+    }
+
     pub(super) fn changes_members(self) -> bool {
         matches!(self, Self::Change(change) if change.kind() == FaultKind::Membership)
     }
@@ -115,7 +125,9 @@ impl fmt::Display for State {
             Self::Election => "election",
             Self::Recovery => "recovery",
             Self::CatchUp => "catch-up",
+            Self::Backlog => "backlog",
             Self::Snapshot => "snapshot",
+            Self::Compaction => "compaction",
             Self::Rollback => "rollback",
             Self::ColdStart => "cold-start",
             Self::QuorumLoss => "quorum-loss",
@@ -163,6 +175,8 @@ impl Combination {
         // These are states, and one cannot begin before another has ended.
         all.retain(|it| ![FaultKind::Membership, FaultKind::Upgrade].contains(&it.fault));
         all.retain(|it| !matches!(it.state, State::Change(change) if change.kind() == it.fault));
+        // Nothing shows that a compaction has ended.
+        all.retain(|it| it.is_during || it.state != State::Compaction);
         all.retain(|it| !it.variants(field, field.sizes[0]).is_empty());
         all
     }
@@ -181,6 +195,10 @@ impl Combination {
         let mut variants = self.fault.variants(nodes.into());
         variants.retain(|it| fits(it) && field.has_variant(*it));
         variants
+    }
+
+    pub(super) fn is_crash(self) -> bool {
+        [FaultKind::Kill, FaultKind::Power, FaultKind::TornWrite].contains(&self.fault)
     }
 
     fn interrupts(self) -> bool {

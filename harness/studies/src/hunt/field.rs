@@ -45,6 +45,8 @@ pub(super) struct Field {
     pub(super) syncs: Option<bool>,
     /// The file operations that only an election causes, once a run has recorded them.
     pub(super) election_steps: Vec<Trigger>,
+    /// Those by which a node replaces its files under load.
+    pub(super) compaction_steps: Vec<Trigger>,
     pub(super) throttle: Throttle,
 }
 
@@ -128,6 +130,7 @@ impl Field {
             sees_messages: is_possible(FaultKind::Hold, system, &probe),
             syncs: None,
             election_steps: Vec::new(),
+            compaction_steps: Vec::new(),
             throttle: Throttle::default(),
             sees_files: is_possible(FaultKind::Power, system, &probe),
             sizes: wanted.nodes.map_or(sizes, |nodes| vec![nodes]),
@@ -323,6 +326,7 @@ impl Field {
             sees_messages: true,
             syncs: None,
             election_steps: Vec::new(),
+            compaction_steps: Vec::new(),
             throttle: Throttle::default(),
             sees_files: true,
         }

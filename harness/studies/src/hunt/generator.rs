@@ -429,6 +429,7 @@ mod tests {
                 path: Some("epoch".to_owned()),
                 ..Trigger::new(EventKind::After(op), "others")
             };
+            field.compaction_steps = vec![step(FileOp::Rename)];
             if system == "zab" {
                 field.election_steps = vec![step(FileOp::Fsync), step(FileOp::Rename)];
             }
@@ -448,7 +449,7 @@ mod tests {
         let mut field = Field::unrestricted("etcd");
         field.kinds.retain(|(kind, _)| *kind != FaultKind::Membership);
         for (name, state) in [
-            ("lagging-node", "snapshot catch-up"),
+            ("lagging-node", "snapshot backlog catch-up"),
             ("relayed-catch-up", "catch-up"),
             ("interrupted-change", "action"),
         ] {

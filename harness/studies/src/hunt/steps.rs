@@ -44,18 +44,24 @@ impl Steps {
         if !times.has_episodes(field, field.sizes[0]) || field.is_driverless() && !field.sees_messages {
             return None;
         }
-        let included = Vec::from_iter(self.all.iter().copied().filter(|it| (focus.includes)(it.state)));
+        let is_known = |state| state != State::Compaction || !field.compaction_steps.is_empty();
+        let included = self
+            .all
+            .iter()
+            .copied()
+            .filter(|it| (focus.includes)(it.state) && is_known(it.state));
+        let included = Vec::from_iter(included);
         let first = known.draw(&self.drawn, field, &included, random)?;
         let state = first.state;
         let kinds = Vec::from_iter(field.kinds.iter().map(|(kind, _)| *kind));
         // Only some runs pay for a flood of writes or a spare node. With both, snapshots carry membership changes.
-        let is_costly = state == State::Snapshot || state.changes_members();
+        let is_costly = state.needs_flood() || state.changes_members();
         let has_both = is_costly && random.below(3) == 0;
         let is_possible = |wanted: fn(State) -> bool| {
             wanted(state) || has_both && included.iter().any(|it| wanted(it.state))
         };
         let (floods, changes_members) = (
-            is_possible(|it| it == State::Snapshot),
+            is_possible(State::needs_flood),
             is_possible(State::changes_members),
         );
         let cluster = match changes_members {
@@ -63,15 +69,14 @@ impl Steps {
             false => (random.choose(&field.sizes).max(field.sizes[0]), 0),
         };
         // Each episode leaves its traces in the logs and snapshots of the next, so their states vary.
-        let fits = |it: &Combination| match it.state {
-            State::Snapshot => floods,
-            other => !other.changes_members() || changes_members,
+        let fits = |it: &Combination| {
+            (floods || !it.state.needs_flood()) && (changes_members || !it.state.changes_members())
         };
         let mixed = Vec::from_iter(included.iter().copied().filter(fits));
         let costly = mixed
             .iter()
             .copied()
-            .filter(|it| it.state == State::Snapshot || it.state.changes_members());
+            .filter(|it| it.state.needs_flood() || it.state.changes_members());
         let (costly, mut first) = (Vec::from_iter(costly), Some(first));
         let draw = |random: &mut Random| {
             let among = if is_costly && random.below(3) > 0 {

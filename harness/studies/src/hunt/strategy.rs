@@ -43,7 +43,7 @@ impl Focus {
     const RELEASED: [Self; 2] = [
         Self {
             name: "lagging-node",
-            includes: |state| matches!(state, State::Snapshot | State::CatchUp),
+            includes: |state| matches!(state, State::Snapshot | State::Backlog | State::CatchUp),
         },
         Self {
             name: "relayed-catch-up",

@@ -157,6 +157,22 @@ impl CrashPoints {
             .unwrap_or_else(|| steps(FileOp::Fsync))
     }
 
+    /// The operations that complete the background work of a node: its renames, or else its deletions or new files.
+    pub(super) fn compaction_steps(&self) -> Vec<Trigger> {
+        let steps = |op| {
+            let steady = self
+                .points
+                .iter()
+                .filter(|it| it.phase == STEADY)
+                .map(|it| &it.trigger);
+            Vec::from_iter(steady.filter(|it| it.event == EventKind::After(op)).cloned())
+        };
+        let mut all = [FileOp::Rename, FileOp::Unlink, FileOp::Create]
+            .into_iter()
+            .map(steps);
+        all.find(|steps| !steps.is_empty()).unwrap_or_default()
+    }
+
     /// Whether the load alone causes the operation of a point of another phase.
     fn is_background(&self, point: &CrashPoint) -> bool {
         let is_like = |it: &CrashPoint| {

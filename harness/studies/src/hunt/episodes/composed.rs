@@ -5,8 +5,8 @@ use splitbrain_nemesis::schedule::MembershipVariant::{LeaderLeaves, Leave};
 use splitbrain_nemesis::schedule::{EventKind, FaultKind, FaultVariant, FileOp, Schedule, Trigger};
 
 use super::{
-    BEFORE_SYNC, Episodes, ISOLATE, KILL, OUTAGES, PARTITION, PAUSE, POWER, RESPONSE_MS, SETTLE_MS, aimed,
-    now, nth,
+    AFTER_SYNC, BEFORE_SYNC, Episodes, ISOLATE, KILL, OUTAGES, PARTITION, PAUSE, POWER, RESPONSE_MS,
+    SETTLE_MS, aimed, now, nth,
 };
 use crate::hunt::combinations::{Combination, Participant, State};
 use crate::hunt::loads::{MISSED_WRITES, until_writes};
@@ -15,6 +15,8 @@ use crate::workload::Random;
 /// The acknowledgements that a node misses before it catches up, and those that a probe waits for.
 const MISSED_ACKS: u64 = 20;
 const PROBE_ACKS: u64 = 12;
+/// These fill many packets, and still fit into most logs.
+const BACKLOG_WRITES: u64 = 1_000;
 const FULL_PACKET_BYTES: u64 = 1_200;
 /// How many combinations in a row may need faults that cannot overlap.
 const IMPOSSIBLE_MAX: u32 = 12;
@@ -77,8 +79,12 @@ impl Episodes<'_> {
             false => self.after(combination, performer),
         };
         let mut fault = self.inject(&[variant], at)?;
-        let is_crash = [FaultKind::Kill, FaultKind::Power, FaultKind::TornWrite].contains(&variant.kind());
-        if is_crash && combination.is_during && combination.participant == Participant::Node && self.one_in(3)
+        let is_crash = combination.is_crash();
+        if is_crash
+            && combination.is_during
+            && combination.participant == Participant::Node
+            && self.one_in(3)
+            && combination.state != State::Compaction
         {
             // The node resumes the step from what it has recovered, and crashes in it again.
             self.script.heal(Some(fault));
@@ -133,7 +139,7 @@ impl Episodes<'_> {
         let mut outages = OUTAGES.to_vec();
         outages.retain(|it| *it == ISOLATE || it.kind() != fault);
         match state {
-            State::Replication | State::Change(_) => {
+            State::Replication | State::Compaction | State::Change(_) => {
                 provoked.out =
                     self.remove_several(uninvolved, &outages, served, |_| "healthy follower".to_owned());
                 if let State::Change(change) = state {
@@ -164,7 +170,7 @@ impl Episodes<'_> {
                 let returning = provoked.out.split_off(uninvolved.into());
                 self.heal_all(&returning);
             }
-            State::Recovery | State::CatchUp | State::Snapshot | State::Rollback => {
+            State::Recovery | State::CatchUp | State::Backlog | State::Snapshot | State::Rollback => {
                 // A hold would deliver the missed writes as late messages.
                 let (variants, at_leader) = match state {
                     State::Recovery => (
@@ -172,16 +178,17 @@ impl Episodes<'_> {
                         self.one_in(2),
                     ),
                     State::Rollback => ([PARTITION, ISOLATE], true),
-                    // The snapshot for a former leader must also replace the writes that only that node has.
+                    // A former leader also misses an election, and has writes that no other node has.
                     _ => (
                         self.random.choose(&[[KILL, PARTITION], [PARTITION, KILL]]),
-                        state == State::Snapshot && self.one_in(3),
+                        state.needs_flood() && self.one_in(2),
                     ),
                 };
                 let at = self.served_by(at_leader);
                 let performer = self.inject(&[&variants[..], &OUTAGES].concat(), at)?;
                 let missed = match state {
                     State::Recovery => now("any"),
+                    State::Backlog => until_writes(self.field, BACKLOG_WRITES, self.script.times)?,
                     State::Snapshot => until_writes(self.field, MISSED_WRITES, self.script.times)?,
                     _ => nth(MISSED_ACKS, served.event, "healthy"),
                 };
@@ -209,25 +216,45 @@ impl Episodes<'_> {
     fn during(&mut self, combination: Combination, performer: Option<usize>) -> Trigger {
         let on = match (performer, combination.state) {
             (Some(fault), _) => self.script.selector("previous", fault),
-            (None, State::Replication) => "healthy follower".to_owned(),
+            (None, State::Replication | State::Compaction) => "healthy follower".to_owned(),
             (None, _) => "healthy".to_owned(),
         };
-        let event = self.protocol_event();
+        // What matters is the state of the disk for a crash, and the messages in flight for any other fault.
+        let event = match (self.one_in(2), combination.is_crash()) {
+            (true, _) => self.protocol_event(),
+            (false, true) => {
+                let sync = self.random.choose(&[BEFORE_SYNC, AFTER_SYNC]);
+                self.event_or_message(sync)
+            }
+            (false, false) => self.event_or_message(EventKind::Receive),
+        };
         let mut at = match combination.state {
             State::Election | State::ColdStart | State::QuorumLoss => {
-                let count = 1 + self.random.below(4);
+                // The first is the only one whose effect no other node has seen.
+                let count = self.random.choose(&[1, 1, 2, 3, 4]);
                 self.mostly_nth_sync(count, event, &on)
             }
+            State::Compaction => {
+                let steps = &self.field.compaction_steps;
+                Trigger {
+                    on: Some(on.clone()),
+                    within_ms: until_writes(self.field, MISSED_WRITES, self.script.times)
+                        .and_then(|it| it.within_ms),
+                    ..steps[self.random.below(steps.len() as u64) as usize].clone()
+                }
+            }
             // These replace a snapshot or a log.
-            State::Snapshot if event.is_file() && self.one_in(2) => {
-                let events = [
-                    EventKind::After(FileOp::Rename),
-                    EventKind::Before(FileOp::Unlink),
-                ];
-                nth(1, self.random.choose(&events), &on)
+            State::Snapshot if event.is_file() && !self.one_in(3) => {
+                let rename = EventKind::After(FileOp::Rename);
+                nth(
+                    1,
+                    self.random
+                        .choose(&[rename, rename, EventKind::Before(FileOp::Unlink)]),
+                    &on,
+                )
             }
             // Unlike the negotiation before it, the transfer fills its packets.
-            State::Snapshot if event.is_message() && self.one_in(2) => Trigger {
+            State::Backlog | State::Snapshot if event.is_message() && !self.one_in(4) => Trigger {
                 min_bytes: Some(FULL_PACKET_BYTES),
                 ..nth(1 + self.random.below(3), EventKind::Receive, &on)
             },

@@ -141,6 +141,7 @@ impl Search<'_> {
         if is_systematic {
             self.crash_points.cpu_seconds += cpu_seconds;
             self.field.election_steps = self.crash_points.election_steps();
+            self.field.compaction_steps = self.crash_points.compaction_steps();
         }
         if self.is_guided && !is_systematic {
             self.corpus.learn(&trial, &coverage);
