@@ -56,7 +56,7 @@ impl Steps {
         let kinds = Vec::from_iter(field.kinds.iter().map(|(kind, _)| *kind));
         // Only some runs pay for a flood of writes or a spare node. With both, snapshots carry membership changes.
         let is_costly = state.needs_flood() || state.changes_members();
-        let has_both = is_costly && random.below(3) == 0;
+        let has_both = is_costly && random.below(2) == 0;
         let is_possible = |wanted: fn(State) -> bool| {
             wanted(state) || has_both && included.iter().any(|it| wanted(it.state))
         };
@@ -90,7 +90,7 @@ impl Steps {
             drawn.inspect(|it| self.drawn.add_attempt(*it))
         };
         let (schedule, load_ms, planned) =
-            Episodes::new(field, &kinds, cluster, times, random).compose(draw, load_ms)?;
+            Episodes::new(field, &kinds, cluster, times, random).compose(draw, load_ms, changes_members)?;
         let load = match state {
             _ if floods => Load::Flood,
             _ if field.has_leases() && random.below(5) == 0 => Load::QuietLeases,

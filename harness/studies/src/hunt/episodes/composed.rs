@@ -1,7 +1,7 @@
 //! The episode of a combination: it provokes a state, injects a fault, and then makes the cluster depend on the target.
 
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::MembershipVariant::{LeaderLeaves, Leave};
+use splitbrain_nemesis::schedule::MembershipVariant::{LeaderLeaves, Leave, Replace};
 use splitbrain_nemesis::schedule::{EventKind, FaultKind, FaultVariant, FileOp, Schedule, Trigger};
 
 use super::{
@@ -38,6 +38,8 @@ struct Provoked {
     performer: Option<usize>,
     /// The faults that keep other nodes out.
     out: Vec<usize>,
+    /// Whether the membership has changed.
+    has_other_members: bool,
 }
 
 impl Episodes<'_> {
@@ -46,7 +48,9 @@ impl Episodes<'_> {
         mut self,
         mut next: impl FnMut(&mut Random) -> Option<Combination>,
         load_ms: u64,
+        may_change_members: bool,
     ) -> Option<(Schedule, u64, Vec<Planned>)> {
+        self.may_change_members = may_change_members;
         let (mut planned, mut impossible) = (Vec::new(), 0);
         while planned.is_empty() || self.script.expected_ms() < load_ms {
             let (combination, before) = (next(self.random)?, self.script.clone());
@@ -73,7 +77,11 @@ impl Episodes<'_> {
         let variant = (!variants.is_empty()).then(|| self.random.choose(&variants))?;
         // If the uninvolved nodes are out, the target is the only node that the quorums before and after the probe share.
         let removes_uninvolved = self.one_in(2);
-        let Provoked { performer, mut out } = self.provoke(combination, removes_uninvolved)?;
+        let Provoked {
+            performer,
+            mut out,
+            has_other_members,
+        } = self.provoke(combination, removes_uninvolved)?;
         let at = match combination.is_during {
             true => self.during(combination, performer),
             false => self.after(combination, performer),
@@ -121,7 +129,13 @@ impl Episodes<'_> {
             }
             (Some(fault), at)
         };
-        self.probe(target, at, &out).map(|()| fault)
+        match target.filter(|_| has_other_members && !self.one_in(3)) {
+            Some(target) if self.kinds.contains(&FaultKind::Hold) => {
+                self.probe_without_quorum(target, at, &out)
+            }
+            _ => self.probe(target, at, &out),
+        }?;
+        Some(fault)
     }
 
     fn provoke(
@@ -130,6 +144,7 @@ impl Episodes<'_> {
         removes_uninvolved: bool,
     ) -> Option<Provoked> {
         let (mut provoked, served) = (Provoked::default(), self.served());
+        provoked.has_other_members = state.changes_members();
         self.leaving = u16::from(matches!(
             state,
             State::Change(FaultVariant::Membership(Leave | LeaderLeaves))
@@ -194,6 +209,14 @@ impl Episodes<'_> {
                 };
                 self.script
                     .wait(if state == State::Recovery { 0 } else { SETTLE_MS });
+                // The node learns of this change only from the log or the snapshot that it receives.
+                if self.may_change_members && state != State::Recovery && !self.one_in(3) {
+                    let at = self.served();
+                    provoked.has_other_members =
+                        self.inject(&[FaultVariant::Membership(Replace)], at).is_some();
+                    self.script.wait(self.script.times.failover_ms);
+                }
+                let uninvolved = if provoked.has_other_members { 0 } else { uninvolved };
                 // After the crash of a leader, no node is known to be a follower.
                 let target = if state == State::Recovery {
                     "healthy"
@@ -318,6 +341,24 @@ impl Episodes<'_> {
             at = nth(PROBE_ACKS, self.served().event, "healthy");
         }
         self.script.heal_at(out.first().copied(), at);
+        Some(())
+    }
+
+    /// Leaves the target of a fault alone with the nodes that are not members. Only an outdated membership makes them a quorum.
+    fn probe_without_quorum(&mut self, target: usize, mut at: Trigger, out: &[usize]) -> Option<()> {
+        if let Some(&first) = out.first() {
+            if at.event != EventKind::Now {
+                self.script.heal_at(Some(first), at);
+            }
+            self.heal_all(out);
+            at = self.served();
+        }
+        // The target must first receive what it has missed.
+        self.script.wait(self.script.times.start_ms);
+        let others = self.script.selector("others", target);
+        let members = self.inject(&[ISOLATE], aimed(at, &others))?;
+        self.script.wait(3 * self.script.times.failover_ms);
+        self.script.heal(Some(members));
         Some(())
     }
 

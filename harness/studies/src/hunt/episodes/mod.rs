@@ -78,6 +78,8 @@ pub(super) struct Episodes<'a> {
     nodes: u16,
     /// How many of them the current episode has removed from the membership.
     leaving: u16,
+    /// Whether any composed episode may change the membership.
+    may_change_members: bool,
     /// Whether two nodes are a minority.
     removes_pairs: bool,
     script: Script,
@@ -131,6 +133,7 @@ impl<'a> Episodes<'a> {
             kinds,
             nodes,
             leaving: 0,
+            may_change_members: false,
             removes_pairs: nodes >= 5 || observers > 0,
             script: Script::new(times, nodes),
             random,
