@@ -122,7 +122,7 @@ impl Episodes<'_> {
             self.heal_all(&std::mem::replace(&mut out, vec![fault]));
             self.script.wait(SETTLE_MS);
             let mut at = self.served();
-            if self.one_in(2) {
+            if !self.one_in(3) {
                 // The election in a probe could rescue a target that is unable to rejoin.
                 self.script.heal_at(out.pop(), at);
                 at = self.recovered();
@@ -163,6 +163,9 @@ impl Episodes<'_> {
                 }
             }
             State::Election => {
+                // A paused leader has not stepped down when it returns.
+                let first = self.random.choose(&[ISOLATE, PAUSE]);
+                outages.sort_by_key(|it| *it != first);
                 provoked
                     .out
                     .push(self.inject(&outages, aimed(served, self.leader()))?);
