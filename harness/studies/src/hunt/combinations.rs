@@ -12,10 +12,7 @@ use crate::workload::Random;
 
 /// A probe needs a minority that it can remove.
 pub(super) const NODES_MIN: u16 = 3;
-/// The weight of a combination falls as much for one test as for this many attempts that missed it.
-const ATTEMPTS_PER_TEST: u64 = 3;
-/// A fault that only degrades its target seldom interrupts a step, so the others are this many times as likely.
-const INTERRUPTION_FACTOR: u32 = 3;
+
 /// It keeps the weights integers.
 const SCALE: u64 = 1 << 20;
 
@@ -201,9 +198,21 @@ impl Combination {
         [FaultKind::Kill, FaultKind::Power, FaultKind::TornWrite].contains(&self.fault)
     }
 
-    fn interrupts(self) -> bool {
-        use FaultKind::{Action, Hold, Kill, Partition, Pause, Power, TornWrite};
-        [Action, Hold, Kill, Partition, Pause, Power, TornWrite].contains(&self.fault)
+    /// How likely it is to show a bug, beside the weight of its fault. Most published bugs need a fault that interrupts a step,
+    /// most often a crash, and most often at the node that performs it.
+    fn likelihood(self) -> u64 {
+        use FaultKind::{Action, Hold, Partition, Pause};
+        let of_fault = match self.fault {
+            _ if self.is_crash() => 6,
+            Action | Hold | Partition | Pause => 3,
+            _ => 1,
+        };
+        let of_participant = match self.participant {
+            Participant::Node => 4,
+            Participant::Peer => 2,
+            Participant::Cluster => 1,
+        };
+        of_fault * of_participant * if self.is_during { 2 } else { 1 }
     }
 
     /// Its name in a corpus.
@@ -261,10 +270,9 @@ impl Counts {
                 .iter()
                 .find(|(kind, _)| *kind == it.fault)
                 .map_or(0, |it| it.1);
-            let of_fault = of_fault * if it.interrupts() { INTERRUPTION_FACTOR } else { 1 };
-            let uses =
-                1 + u64::from(attempts.max(drawn.get(*it).attempts)) + ATTEMPTS_PER_TEST * u64::from(tests);
-            (SCALE * u64::from(of_fault) / it.state.siblings(field) / uses.saturating_mul(uses)).max(1)
+            // One test covers only one of its events and probes, so the weight falls slowly.
+            let uses = 1 + u64::from(attempts.max(drawn.get(*it).attempts)) + u64::from(tests);
+            (SCALE * u64::from(of_fault) * it.likelihood() / it.state.siblings(field) / uses).max(1)
         };
         let weights = Vec::from_iter(among.iter().map(weight));
         let mut left = random.below(Some(weights.iter().sum()).filter(|sum| *sum > 0)?);
@@ -280,8 +288,9 @@ mod tests {
     #[test]
     fn an_untested_combination_is_preferred_to_a_missed_one_and_that_to_a_tested_one() {
         let (field, mut random) = (Field::unrestricted("raft"), Random::new(1, "combinations"));
-        let among = &Combination::all(&field)[..3];
-        assert!(among.iter().all(|it| it.fault == among[0].fault));
+        let first = Combination::all(&field)[0];
+        let among = &[State::Replication, State::Election, State::Recovery]
+            .map(|state| Combination { state, ..first });
         let mut counts = Counts::default();
         counts.add_attempt(among[1]);
         counts.add_attempt(among[2]);
