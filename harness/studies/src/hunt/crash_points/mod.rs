@@ -30,7 +30,7 @@ const EVERY: u64 = 4;
 /// A system that starts within this time gets its first such run as late as a bundled one. That run saturates the CPUs,
 /// which would delay the first turn of all other strategies.
 pub(super) const QUICK_START_MS: u64 = 1_500;
-/// Crash points lose their turn while they have had more than this share of the CPU time. Their runs are long and heavy.
+/// Only light runs are made while crash points have had more than this share of the CPU time.
 const SHARE_MAX: f64 = 0.25;
 const STEADY: &str = "steady";
 const ELECTION: &str = "election";
@@ -186,21 +186,24 @@ impl CrashPoints {
         !self.waiting.is_empty() || self.points.is_empty() && self.surveys < ATTEMPTS_MAX
     }
 
-    /// Whether it is their turn, after a hunt has `started` so many runs, and the finished ones have used this CPU time. If they `can_wait`, their
-    /// first turn is as late as for a bundled system.
-    pub(super) fn is_due(&self, started: u64, cpu_seconds: f64, can_wait: bool) -> bool {
+    /// Whether it is their turn, after a hunt has `started` so many runs. If they `can_wait`, their first turn is as late as for a
+    /// bundled system.
+    pub(super) fn is_due(&self, started: u64, can_wait: bool) -> bool {
         let turn = started + 1;
+        turn.is_multiple_of(self.every) && (turn >= EVERY_BUNDLED || !can_wait)
+    }
+
+    /// Whether a run with heavy writes fits into their share, if all finished runs have used this CPU time.
+    pub(super) fn affords_writes(&self, cpu_seconds: f64) -> bool {
         // The cost of a run in progress is not known yet.
-        turn.is_multiple_of(self.every)
-            && (turn >= EVERY_BUNDLED || !can_wait)
-            && self.running.is_empty()
+        !self.running.iter().any(|(.., crash)| self.needs_writes(*crash))
             && self.cpu_seconds <= SHARE_MAX * cpu_seconds
     }
 
     /// The next run; `None` if there is none now.
-    pub(super) fn next(&mut self, field: &Field, times: Times) -> Option<Trial> {
+    pub(super) fn next(&mut self, field: &Field, times: Times, may_be_heavy: bool) -> Option<Trial> {
         let seed = self.random.below(u64::from(u32::MAX));
-        let (mut faults, mut now_ms) = (Vec::new(), times.phase_ms());
+        let (mut faults, mut now_ms, mut is_heavy) = (Vec::new(), times.phase_ms(), true);
         if self.points.is_empty() {
             if self.surveying.is_some() || self.surveys == ATTEMPTS_MAX || !field.has_kind(FaultKind::Power) {
                 return None;
@@ -218,8 +221,14 @@ impl CrashPoints {
             }
         } else {
             now_ms = times.start_ms + CATCH_UP_MS;
+            let is_allowed = |crash: &&Crash| may_be_heavy || !self.needs_writes(**crash);
+            is_heavy = self.needs_writes(*self.waiting.iter().find(is_allowed)?);
             for _ in 0..CRASHES_PER_RUN {
-                let Some(crash) = self.waiting.pop_front() else {
+                let place = self
+                    .waiting
+                    .iter()
+                    .position(|it| self.needs_writes(*it) == is_heavy);
+                let Some(crash) = place.and_then(|place| self.waiting.remove(place)) else {
                     break;
                 };
                 let first = faults.len();
@@ -233,13 +242,7 @@ impl CrashPoints {
         }
         (0..).zip(&mut faults).for_each(|(id, fault)| fault.id = id);
         let workload = field.registers_or_any(&mut self.random);
-        // Some operations happen only after many writes.
-        let needs_writes = |(of, _, crash): &(u64, _, Crash)| {
-            *of == seed
-                && (crash.attempts > 0
-                    || [STEADY, SNAPSHOT].contains(&self.points[crash.point].phase.as_str()))
-        };
-        let is_heavy = self.points.is_empty() || self.running.iter().any(needs_writes);
+
         let load = match is_heavy {
             _ if faults.iter().any(|fault| fault.until.is_some()) => Load::Flood,
             true => Load::Durability,
@@ -265,6 +268,11 @@ impl CrashPoints {
         // All runs need the same options, or the recorded operations would not recur.
         field.varied.choose_first(&mut trial);
         (!trial.schedule.events.is_empty()).then_some(trial)
+    }
+
+    /// Whether the operation of a crash may happen only after many writes.
+    fn needs_writes(&self, crash: Crash) -> bool {
+        crash.attempts > 0 || [STEADY, SNAPSHOT].contains(&self.points[crash.point].phase.as_str())
     }
 
     /// The faults of one crash.
@@ -418,10 +426,10 @@ mod tests {
         let field = Field::unrestricted("raft");
         let times = Times::FAST;
         let mut crashes = CrashPoints::new(&field, 1);
-        let survey = crashes.next(&field, times).unwrap();
+        let survey = crashes.next(&field, times, true).unwrap();
         crashes.learn(survey.seed, &[], &[event(None, 2, FileOp::Write, "wal", 1)], true);
         for is_complete in [false, true] {
-            let trial = crashes.next(&field, times).unwrap();
+            let trial = crashes.next(&field, times, true).unwrap();
             crashes.learn(trial.seed, &[fault(0), fault(1)], &[], is_complete);
             assert_eq!([crashes.points[0].one, crashes.points[0].all], [is_complete; 2]);
         }
@@ -432,7 +440,7 @@ mod tests {
         let field = Field::unrestricted("raft");
         let times = Times::FAST;
         let mut crashes = CrashPoints::new(&field, 1);
-        let survey = crashes.next(&field, times).unwrap();
+        let survey = crashes.next(&field, times, true).unwrap();
         let switch = |node, healed| FileEvent {
             healed,
             ..event(Some(0), node, FileOp::Rename, "wal", 1)
@@ -445,9 +453,12 @@ mod tests {
         );
         let phases = |crashes: &CrashPoints| Vec::from_iter(crashes.points().into_iter().map(|it| it.phase));
         assert_eq!(phases(&crashes), [STEADY, "start-up"]);
-        // The restarts are injected, but the crashes 3 and 5 after them are not.
-        let trial = crashes.next(&field, times).unwrap();
-        crashes.learn(trial.seed, &[0, 1, 2, 4].map(fault), &[], true);
+        // The restarts are injected, but the crashes 1 and 3 after them are not.
+        let light = crashes.next(&field, times, false).unwrap();
+        crashes.learn(light.seed, &[0, 2].map(fault), &[], true);
+        assert!(crashes.next(&field, times, false).is_none());
+        let heavy = crashes.next(&field, times, true).unwrap();
+        crashes.learn(heavy.seed, &[0, 1].map(fault), &[], true);
         assert_eq!(phases(&crashes), [STEADY]);
         assert!(!crashes.has_more());
     }

@@ -138,8 +138,9 @@ impl Search<'_> {
             return None;
         }
         let can_wait = self.pacing.times().start_ms < crash_points::QUICK_START_MS && !self.only_surveys;
-        let is_due = self.record.only_crash_points
-            || self.crash_points.is_due(self.started, self.cpu_seconds, can_wait);
+        let is_due = self.record.only_crash_points || self.crash_points.is_due(self.started, can_wait);
+        let may_be_heavy =
+            self.record.only_crash_points || self.crash_points.affords_writes(self.cpu_seconds);
         let left_ms = left.as_millis() as u64;
         let times = crash_points::affordable(self.pacing.times(), left_ms);
         let needs_ms = crash_points::run_ms(times)
@@ -160,7 +161,8 @@ impl Search<'_> {
                 left.as_secs()
             ));
         }
-        (is_due && fits && !self.pacing.is_probing()).then(|| self.crash_points.next(&self.field, times))?
+        (is_due && fits && !self.pacing.is_probing())
+            .then(|| self.crash_points.next(&self.field, times, may_be_heavy))?
     }
 
     /// Where the faults of a run are written.
