@@ -111,7 +111,7 @@ impl Episodes<'_> {
                 if self.one_in(2) {
                     now("any")
                 } else {
-                    self.recovered()
+                    self.recovered(has_other_members)
                 },
             )
         } else if is_crash && self.one_in(2) {
@@ -125,7 +125,7 @@ impl Episodes<'_> {
             if !self.one_in(3) {
                 // The election in a probe could rescue a target that is unable to rejoin.
                 self.script.heal_at(out.pop(), at);
-                at = self.recovered();
+                at = self.recovered(has_other_members);
             }
             (Some(fault), at)
         };
@@ -387,8 +387,9 @@ impl Episodes<'_> {
         }
     }
 
-    fn recovered(&mut self) -> Trigger {
-        match self.field.is_driverless() {
+    /// A node that is a member when `each` is armed may have left before it can serve.
+    fn recovered(&mut self, has_other_members: bool) -> Trigger {
+        match has_other_members || self.field.is_driverless() {
             true => self.served(),
             false => Trigger::ack_of_each("healthy"),
         }
