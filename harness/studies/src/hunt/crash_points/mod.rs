@@ -278,7 +278,16 @@ impl CrashPoints {
     /// The faults of one crash.
     fn crash(&mut self, crash: Crash, field: &Field, now_ms: u64, times: Times) -> Vec<ScheduledFault> {
         let CrashPoint { phase, trigger, .. } = &self.points[crash.point];
-        let phase = self.phases.iter().find(|known| known.name == phase);
+        let mut phase = self.phases.iter().copied().find(|known| known.name == phase);
+        // A former leader also misses an election. In the first run, that election would look like background work.
+        let may_lose_leader =
+            field.system.properties().has_leader && times.has_episodes(field, field.sizes[0]);
+        if let Some(phase) = phase
+            .as_mut()
+            .filter(|it| it.name == SNAPSHOT && may_lose_leader && !crash.of_all)
+        {
+            phase.target = Some("leader");
+        }
         let mut faults = Vec::from_iter(
             phase.map(|phase| phase.provoke((now_ms, DOWN_MS), field, times, &mut self.random)),
         );
