@@ -1,144 +1,35 @@
-//! The episode of a combination: it provokes a state, injects a fault, and then makes the cluster depend on the target.
+//! Provoking the state of a combination, and the events during and after its step.
 
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::MembershipVariant::{LeaderLeaves, Leave, Replace};
-use splitbrain_nemesis::schedule::{EventKind, FaultKind, FaultVariant, FileOp, Schedule, Trigger};
+use splitbrain_nemesis::schedule::{EventKind, FaultVariant, FileOp, Trigger};
 
-use super::{
+use crate::hunt::combinations::{Combination, Participant, State};
+use crate::hunt::episodes::{
     AFTER_SYNC, BEFORE_SYNC, Episodes, ISOLATE, KILL, OUTAGES, PARTITION, PAUSE, POWER, RESPONSE_MS,
     SETTLE_MS, aimed, now, nth,
 };
-use crate::hunt::combinations::{Combination, Participant, State};
 use crate::hunt::loads::{MISSED_WRITES, until_writes};
-use crate::workload::Random;
 
-/// The acknowledgements that a node misses before it catches up, and those that a probe waits for.
+/// The acknowledgements that a node misses before it catches up.
 const MISSED_ACKS: u64 = 20;
-const PROBE_ACKS: u64 = 12;
 /// These fill many packets, and still fit into most logs.
 const BACKLOG_WRITES: u64 = 1_000;
 const FULL_PACKET_BYTES: u64 = 1_200;
-/// How many combinations in a row may need faults that cannot overlap.
-const IMPOSSIBLE_MAX: u32 = 12;
-
-/// The place of an episode in its schedule.
-#[derive(Clone, Debug, PartialEq)]
-pub(in crate::hunt) struct Planned {
-    pub(in crate::hunt) combination: Combination,
-    /// The id of its first fault.
-    pub(in crate::hunt) first: usize,
-    /// The id of the combination's fault. The probe begins with the next.
-    pub(in crate::hunt) disturbance: usize,
-}
 
 /// A state that is about to begin.
 #[derive(Default)]
-struct Provoked {
+pub(super) struct Provoked {
     /// The fault whose target performs the step, unless any node may.
-    performer: Option<usize>,
+    pub(super) performer: Option<usize>,
     /// The faults that keep other nodes out.
-    out: Vec<usize>,
+    pub(super) out: Vec<usize>,
     /// Whether the membership has changed.
-    has_other_members: bool,
+    pub(super) has_other_members: bool,
 }
 
 impl Episodes<'_> {
-    /// As [`generate`](Self::generate), with an episode for each combination.
-    pub(in crate::hunt) fn compose(
-        mut self,
-        mut next: impl FnMut(&mut Random) -> Option<Combination>,
-        load_ms: u64,
-        may_change_members: bool,
-    ) -> Option<(Schedule, u64, Vec<Planned>)> {
-        self.may_change_members = may_change_members;
-        let (mut planned, mut impossible) = (Vec::new(), 0);
-        while planned.is_empty() || self.script.expected_ms() < load_ms {
-            let (combination, before) = (next(self.random)?, self.script.clone());
-            if let Some(disturbance) = self.combination(combination) {
-                planned.push(Planned {
-                    combination,
-                    first: before.next_id(),
-                    disturbance,
-                });
-                self.script.end_episode();
-                impossible = 0;
-            } else {
-                (self.script, impossible) = (before, impossible + 1);
-                (impossible < IMPOSSIBLE_MAX).then_some(())?;
-            }
-        }
-        let (schedule, load_ms) = self.script.finish();
-        Some((schedule, load_ms, planned))
-    }
-
-    /// Returns the fault of the combination.
-    fn combination(&mut self, combination: Combination) -> Option<usize> {
-        let variants = combination.variants(self.field, self.nodes);
-        let variant = (!variants.is_empty()).then(|| self.random.choose(&variants))?;
-        // If the uninvolved nodes are out, the target is the only node that the quorums before and after the probe share.
-        let removes_uninvolved = self.one_in(2);
-        let Provoked {
-            performer,
-            mut out,
-            has_other_members,
-        } = self.provoke(combination, removes_uninvolved)?;
-        let at = match combination.is_during {
-            true => self.during(combination, performer),
-            false => self.after(combination, performer),
-        };
-        let mut fault = self.inject(&[variant], at)?;
-        let is_crash = combination.is_crash();
-        if is_crash
-            && combination.is_during
-            && combination.participant == Participant::Node
-            && self.one_in(3)
-            && combination.state != State::Compaction
-        {
-            // The node resumes the step from what it has recovered, and crashes in it again.
-            self.script.heal(Some(fault));
-            let at = self.during(combination, Some(fault));
-            fault = self.inject(&[variant], at)?;
-        }
-        let (target, at) = if combination.participant == Participant::Cluster {
-            self.script.wait(if is_crash {
-                0
-            } else {
-                self.script.times.failover_ms
-            });
-            self.script.heal(Some(fault));
-            (
-                performer,
-                if self.one_in(2) {
-                    now("any")
-                } else {
-                    self.recovered(has_other_members)
-                },
-            )
-        } else if is_crash && self.one_in(2) {
-            out.push(fault);
-            (Some(fault), now("any"))
-        } else {
-            // The others continue without the target, which then returns with an outdated state and late messages.
-            self.heal_all(&std::mem::replace(&mut out, vec![fault]));
-            self.script.wait(SETTLE_MS);
-            let mut at = self.served();
-            if !self.one_in(3) {
-                // The election in a probe could rescue a target that is unable to rejoin.
-                self.script.heal_at(out.pop(), at);
-                at = self.recovered(has_other_members);
-            }
-            (Some(fault), at)
-        };
-        match target.filter(|_| has_other_members && !self.one_in(3)) {
-            Some(target) if self.kinds.contains(&FaultKind::Hold) => {
-                self.probe_without_quorum(target, at, &out)
-            }
-            _ => self.probe(target, at, &out),
-        }?;
-        Some(fault)
-    }
-
-    fn provoke(
+    pub(super) fn provoke(
         &mut self,
         Combination { state, fault, .. }: Combination,
         removes_uninvolved: bool,
@@ -239,7 +130,7 @@ impl Episodes<'_> {
     }
 
     /// An event of the step.
-    fn during(&mut self, combination: Combination, performer: Option<usize>) -> Trigger {
+    pub(super) fn during(&mut self, combination: Combination, performer: Option<usize>) -> Trigger {
         let on = match (performer, combination.state) {
             (Some(fault), _) => self.script.selector("previous", fault),
             (None, State::Replication | State::Compaction) => "healthy follower".to_owned(),
@@ -296,7 +187,7 @@ impl Episodes<'_> {
     }
 
     /// The first sign that the step has ended.
-    fn after(&mut self, combination: Combination, performer: Option<usize>) -> Trigger {
+    pub(super) fn after(&mut self, combination: Combination, performer: Option<usize>) -> Trigger {
         self.script.wait(SETTLE_MS);
         let mut at = self.served();
         let (node, peer) = match (performer, combination.state) {
@@ -325,77 +216,5 @@ impl Episodes<'_> {
     fn source(&self, performer: Option<usize>) -> String {
         let others = performer.map_or("any".to_owned(), |fault| self.script.selector("others", fault));
         format!("{others} {}", self.leader())
-    }
-
-    /// Replaces the nodes that are `out` by others, so that the target of a fault completes the only quorum. If the
-    /// remaining nodes are then replaced too, only the target has the latest writes, and must lead.
-    fn probe(&mut self, target: Option<usize>, mut at: Trigger, out: &[usize]) -> Option<()> {
-        let mut out = out.to_vec();
-        for _ in 0..=self.random.below(2) {
-            let others = |this: &Self| match target {
-                Some(fault) => this.script.selector("others", fault) + " healthy",
-                None => "healthy".to_owned(),
-            };
-            // Of two members, one must then stop serving, although the node that has left is still running.
-            let removed = self.remove_several(self.minority().max(1), &OUTAGES, at, others);
-            (!removed.is_empty()).then_some(())?;
-            self.heal_all(&std::mem::replace(&mut out, removed));
-            self.script.wait(SETTLE_MS);
-            at = nth(PROBE_ACKS, self.served().event, "healthy");
-        }
-        self.script.heal_at(out.first().copied(), at);
-        Some(())
-    }
-
-    /// Leaves the target of a fault alone with the nodes that are not members. Only an outdated membership makes them a quorum.
-    fn probe_without_quorum(&mut self, target: usize, mut at: Trigger, out: &[usize]) -> Option<()> {
-        if let Some(&first) = out.first() {
-            if at.event != EventKind::Now {
-                self.script.heal_at(Some(first), at);
-            }
-            self.heal_all(out);
-            at = self.served();
-        }
-        // The target must first receive what it has missed.
-        self.script.wait(self.script.times.start_ms);
-        let others = self.script.selector("others", target);
-        let members = self.inject(&[ISOLATE], aimed(at, &others))?;
-        self.script.wait(3 * self.script.times.failover_ms);
-        self.script.heal(Some(members));
-        Some(())
-    }
-
-    /// Removes one node at this event, and the others at once.
-    fn remove_several(
-        &mut self,
-        count: u16,
-        outages: &[FaultVariant],
-        at: Trigger,
-        target: impl Fn(&Self) -> String,
-    ) -> Vec<usize> {
-        let triggers = std::iter::once(at)
-            .chain(std::iter::repeat(now("any")))
-            .take(count.into());
-        triggers
-            .map_while(|at| self.inject(outages, aimed(at, &target(self))))
-            .collect()
-    }
-
-    fn heal_all(&mut self, faults: &[usize]) {
-        for fault in faults {
-            self.script.heal(Some(*fault));
-        }
-    }
-
-    /// A node that is a member when `each` is armed may have left before it can serve.
-    fn recovered(&mut self, has_other_members: bool) -> Trigger {
-        match has_other_members || self.field.is_driverless() {
-            true => self.served(),
-            false => Trigger::ack_of_each("healthy"),
-        }
-    }
-
-    fn minority(&self) -> u16 {
-        (self.nodes - self.leaving - 1) / 2
     }
 }

@@ -1,0 +1,155 @@
+//! The episode of a combination: it provokes a state, injects a fault, and then makes the cluster depend on the target.
+
+mod probes;
+mod states;
+
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule, Trigger};
+
+use self::states::Provoked;
+use super::{Episodes, SETTLE_MS, aimed, now};
+use crate::hunt::combinations::{Combination, Participant, State};
+use crate::workload::Random;
+
+/// How many combinations in a row may need faults that cannot overlap.
+const IMPOSSIBLE_MAX: u32 = 12;
+
+/// The place of an episode in its schedule.
+#[derive(Clone, Debug, PartialEq)]
+pub(in crate::hunt) struct Planned {
+    pub(in crate::hunt) combination: Combination,
+    /// The id of its first fault.
+    pub(in crate::hunt) first: usize,
+    /// The id of the combination's fault. The probe begins with the next.
+    pub(in crate::hunt) disturbance: usize,
+}
+
+impl Episodes<'_> {
+    /// As [`generate`](Self::generate), with an episode for each combination.
+    pub(in crate::hunt) fn compose(
+        mut self,
+        mut next: impl FnMut(&mut Random) -> Option<Combination>,
+        load_ms: u64,
+        may_change_members: bool,
+    ) -> Option<(Schedule, u64, Vec<Planned>)> {
+        self.may_change_members = may_change_members;
+        let (mut planned, mut impossible) = (Vec::new(), 0);
+        while planned.is_empty() || self.script.expected_ms() < load_ms {
+            let (combination, before) = (next(self.random)?, self.script.clone());
+            if let Some(disturbance) = self.combination(combination) {
+                planned.push(Planned {
+                    combination,
+                    first: before.next_id(),
+                    disturbance,
+                });
+                self.script.end_episode();
+                impossible = 0;
+            } else {
+                (self.script, impossible) = (before, impossible + 1);
+                (impossible < IMPOSSIBLE_MAX).then_some(())?;
+            }
+        }
+        let (schedule, load_ms) = self.script.finish();
+        Some((schedule, load_ms, planned))
+    }
+
+    /// Returns the fault of the combination.
+    fn combination(&mut self, combination: Combination) -> Option<usize> {
+        let variants = combination.variants(self.field, self.nodes);
+        let variant = (!variants.is_empty()).then(|| self.random.choose(&variants))?;
+        // If the uninvolved nodes are out, the target is the only node that the quorums before and after the probe share.
+        let removes_uninvolved = self.one_in(2);
+        let Provoked {
+            performer,
+            mut out,
+            has_other_members,
+        } = self.provoke(combination, removes_uninvolved)?;
+        let at = match combination.is_during {
+            true => self.during(combination, performer),
+            false => self.after(combination, performer),
+        };
+        let mut fault = self.inject(&[variant], at)?;
+        let is_crash = combination.is_crash();
+        if is_crash
+            && combination.is_during
+            && combination.participant == Participant::Node
+            && self.one_in(3)
+            && combination.state != State::Compaction
+        {
+            // The node resumes the step from what it has recovered, and crashes in it again.
+            self.script.heal(Some(fault));
+            let at = self.during(combination, Some(fault));
+            fault = self.inject(&[variant], at)?;
+        }
+        let (target, at) = if combination.participant == Participant::Cluster {
+            self.script.wait(if is_crash {
+                0
+            } else {
+                self.script.times.failover_ms
+            });
+            self.script.heal(Some(fault));
+            (
+                performer,
+                if self.one_in(2) {
+                    now("any")
+                } else {
+                    self.recovered(has_other_members)
+                },
+            )
+        } else if is_crash && self.one_in(2) {
+            out.push(fault);
+            (Some(fault), now("any"))
+        } else {
+            // The others continue without the target, which then returns with an outdated state and late messages.
+            self.heal_all(&std::mem::replace(&mut out, vec![fault]));
+            self.script.wait(SETTLE_MS);
+            let mut at = self.served();
+            if !self.one_in(3) {
+                // The election in a probe could rescue a target that is unable to rejoin.
+                self.script.heal_at(out.pop(), at);
+                at = self.recovered(has_other_members);
+            }
+            (Some(fault), at)
+        };
+        match target.filter(|_| has_other_members && !self.one_in(3)) {
+            Some(target) if self.kinds.contains(&FaultKind::Hold) => {
+                self.probe_without_quorum(target, at, &out)
+            }
+            _ => self.probe(target, at, &out),
+        }?;
+        Some(fault)
+    }
+
+    /// Removes one node at this event, and the others at once.
+    fn remove_several(
+        &mut self,
+        count: u16,
+        outages: &[FaultVariant],
+        at: Trigger,
+        target: impl Fn(&Self) -> String,
+    ) -> Vec<usize> {
+        let triggers = std::iter::once(at)
+            .chain(std::iter::repeat(now("any")))
+            .take(count.into());
+        triggers
+            .map_while(|at| self.inject(outages, aimed(at, &target(self))))
+            .collect()
+    }
+
+    fn heal_all(&mut self, faults: &[usize]) {
+        for fault in faults {
+            self.script.heal(Some(*fault));
+        }
+    }
+
+    /// A node that is a member when `each` is armed may have left before it can serve.
+    fn recovered(&mut self, has_other_members: bool) -> Trigger {
+        match has_other_members || self.field.is_driverless() {
+            true => self.served(),
+            false => Trigger::ack_of_each("healthy"),
+        }
+    }
+
+    fn minority(&self) -> u16 {
+        (self.nodes - self.leaving - 1) / 2
+    }
+}
