@@ -29,9 +29,11 @@ import http.server, os, pathlib, uuid
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         file = pathlib.Path(self.path[4:])
-        self.send_response(200 if file.exists() else 404)
+        status, body = (200, file.read_bytes()) if file.exists() else (404, b'')
+        self.send_response(status)
+        self.send_header('Content-Length', len(body))
         self.end_headers()
-        self.wfile.write(file.read_bytes() if file.exists() else b'')
+        self.wfile.write(body)
     def do_PUT(self):
         new = uuid.uuid4().hex
         pathlib.Path(new).write_bytes(self.rfile.read(int(self.headers['Content-Length'])))
