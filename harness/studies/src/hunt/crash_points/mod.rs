@@ -140,37 +140,28 @@ impl CrashPoints {
     /// The file operations that only an election causes, such as persisting a vote. A rename completes the step of the
     /// syncs before it.
     pub(super) fn election_steps(&self) -> Vec<Trigger> {
-        let is_step = |op, it: &CrashPoint| {
-            (it.phase.as_str(), it.trigger.event, it.trigger.count)
-                == (ELECTION, EventKind::After(op), Some(1))
-                && !self.is_background(it)
-        };
-        let steps = |op| {
-            self.points
-                .iter()
-                .filter(|it| is_step(op, it))
-                .map(|it| it.trigger.clone())
-                .collect::<Vec<_>>()
-        };
-        Some(steps(FileOp::Rename))
-            .filter(|renames| !renames.is_empty())
-            .unwrap_or_else(|| steps(FileOp::Fsync))
+        self.steps(&[FileOp::Rename, FileOp::Fsync], |it| {
+            it.phase == ELECTION && it.trigger.count == Some(1) && !self.is_background(it)
+        })
     }
 
     /// The operations that complete the background work of a node: its renames, or else its deletions or new files.
     pub(super) fn compaction_steps(&self) -> Vec<Trigger> {
-        let steps = |op| {
-            let steady = self
-                .points
-                .iter()
-                .filter(|it| it.phase == STEADY)
-                .map(|it| &it.trigger);
-            Vec::from_iter(steady.filter(|it| it.event == EventKind::After(op)).cloned())
+        self.steps(&[FileOp::Rename, FileOp::Unlink, FileOp::Create], |it| {
+            it.phase == STEADY
+        })
+    }
+
+    /// The triggers of the `wanted` points, for the first of these operations that has any.
+    fn steps(&self, ops: &[FileOp], wanted: impl Fn(&CrashPoint) -> bool) -> Vec<Trigger> {
+        let of = |op: &FileOp| {
+            let triggers = self.points.iter().filter(|it| wanted(it)).map(|it| &it.trigger);
+            Vec::from_iter(triggers.filter(|it| it.event == EventKind::After(*op)).cloned())
         };
-        let mut all = [FileOp::Rename, FileOp::Unlink, FileOp::Create]
-            .into_iter()
-            .map(steps);
-        all.find(|steps| !steps.is_empty()).unwrap_or_default()
+        ops.iter()
+            .map(of)
+            .find(|steps| !steps.is_empty())
+            .unwrap_or_default()
     }
 
     /// Whether the load alone causes the operation of a point of another phase.
