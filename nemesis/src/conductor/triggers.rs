@@ -59,6 +59,9 @@ impl<'a> Conductor<'a> {
         let deadline_ns = self.deadline_ns(trigger);
         let awaited = loop {
             self.arm_trigger(trigger)?;
+            if trigger.awaits_each() {
+                events.await_only(&self.arena.members());
+            }
             self.wants_roles = trigger.event == EventKind::Role || self.armed.is_none();
             for follower in self.armed.iter_mut().flatten() {
                 follower.poll(events).map_err(ConductError::Log)?;

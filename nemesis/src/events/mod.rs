@@ -85,6 +85,16 @@ impl Fired {
 }
 
 impl State {
+    /// How many of these nodes must acknowledge an update. In some systems only the leader does, so another node may take
+    /// the place of one that did.
+    fn servers_among(&self, nodes: &[Node]) -> u64 {
+        nodes
+            .iter()
+            .filter(|node| self.servers.contains(node))
+            .count()
+            .max(1) as u64
+    }
+
     /// Counts an event if it matches the armed trigger. Returns whether it is the one that fires it.
     fn counts(&mut self, event: EventKind, node: Node, matches: impl FnOnce(&Armed) -> bool) -> bool {
         let is_match = |armed: &&mut Armed| armed.trigger.event == event && armed.nodes.contains(&node);
@@ -152,9 +162,7 @@ impl Events {
     pub(crate) fn arm(&self, trigger: &Trigger, nodes: Vec<Node>, peers: Vec<Node>) {
         let (mut state, mut trigger) = (self.state(), trigger.clone());
         if trigger.awaits_each() {
-            // In some systems only the leader acknowledges, so another node may take the place of one of these.
-            let servers = nodes.iter().filter(|node| state.servers.contains(node));
-            trigger.count = Some(servers.count().max(1) as u64);
+            trigger.count = Some(state.servers_among(&nodes));
         }
         state.files.forget_last();
         self.set_armed(
@@ -167,6 +175,18 @@ impl Events {
                 acknowledged: BTreeSet::new(),
             }),
         );
+    }
+
+    /// Stops waiting for the nodes that have left the cluster, if the armed trigger waits for each.
+    pub(crate) fn await_only(&self, members: &[Node]) {
+        let mut state = self.state();
+        if let Some(mut armed) = state.armed.take_if(|armed| armed.trigger.awaits_each()) {
+            armed.nodes.retain(|node| members.contains(node));
+            armed.acknowledged.retain(|node| armed.nodes.contains(node));
+            armed.seen = armed.acknowledged.len() as u64;
+            armed.trigger.count = Some(state.servers_among(&armed.nodes));
+            state.armed = Some(armed);
+        }
     }
 
     /// Waits for the armed trigger, but no longer than `limit`.

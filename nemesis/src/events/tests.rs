@@ -130,6 +130,25 @@ fn each_waits_for_as_many_nodes_as_served_before_the_first_fault() {
 }
 
 #[test]
+fn each_does_not_wait_for_a_node_that_has_left() {
+    let fires = |before_leaving: Node, after_leaving: Node| {
+        let (events, all) = (Events::default(), Node::range(3));
+        events.collect_servers();
+        all.iter().for_each(|node| events.acknowledged(*node));
+        events.set_injecting(true);
+        events.arm(&Trigger::ack_of_each("healthy"), all, Vec::new());
+        events.acknowledged(before_leaving);
+        events.await_only(&[N1, N2]);
+        events.acknowledged(after_leaving);
+        events.disarm().is_ok()
+    };
+    assert!(fires(N1, N2));
+    assert!(!fires(N1, N1));
+    assert!(!fires(Node(3), N1));
+    assert!(!fires(N1, Node(3)));
+}
+
+#[test]
 fn a_trigger_that_does_not_fire_reports_its_count() {
     let events = armed(&Trigger {
         count: Some(3),

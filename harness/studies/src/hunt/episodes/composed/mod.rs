@@ -92,7 +92,7 @@ impl Episodes<'_> {
                 if self.one_in(2) {
                     now("any")
                 } else {
-                    self.recovered(has_other_members)
+                    self.recovered()
                 },
             )
         } else if is_crash && self.one_in(2) {
@@ -106,7 +106,7 @@ impl Episodes<'_> {
             if !self.one_in(3) {
                 // The election in a probe could rescue a target that is unable to rejoin.
                 self.script.heal_at(out.pop(), at);
-                at = self.recovered(has_other_members);
+                at = self.recovered();
             }
             (Some(fault), at)
         };
@@ -141,9 +141,8 @@ impl Episodes<'_> {
         }
     }
 
-    /// A node that is a member when `each` is armed may have left before it can serve.
-    fn recovered(&mut self, has_other_members: bool) -> Trigger {
-        match has_other_members || self.field.is_driverless() {
+    fn recovered(&mut self) -> Trigger {
+        match self.field.is_driverless() {
             true => self.served(),
             false => Trigger::ack_of_each("healthy"),
         }
