@@ -112,7 +112,8 @@ impl Episodes<'_> {
         };
         match target.filter(|_| has_other_members && !self.one_in(3)) {
             Some(target) if self.kinds.contains(&FaultKind::Hold) => {
-                self.probe_without_quorum(target, at, &out)
+                // The node that missed the change has the outdated membership, even if the fault was at its peer.
+                self.probe_without_quorum(performer.unwrap_or(target), at, &out)
             }
             _ => self.probe(target, at, &out),
         }?;

@@ -28,7 +28,7 @@ impl Episodes<'_> {
         Some(())
     }
 
-    /// Leaves the target of a fault alone with the nodes that are not members. Only an outdated membership makes them a quorum.
+    /// Leaves the node of the fault `target` alone with the nodes that are not members. Only an outdated membership makes them a quorum.
     pub(super) fn probe_without_quorum(
         &mut self,
         target: usize,
