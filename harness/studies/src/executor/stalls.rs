@@ -9,6 +9,7 @@ use splitbrain_reports::results::RunResults;
 use super::Stored;
 use crate::failure::Result;
 use crate::output;
+use crate::verdict::evidence::RECOVERED;
 
 /// How many runs are repeated at most. The rest of the machine is idle meanwhile.
 const REPEATS_MAX: u32 = 3;
@@ -38,6 +39,13 @@ pub(crate) fn repeat_if_stalled(first: Stored, repeat: impl FnOnce() -> Result<S
     }
 }
 
+/// Whether a run ended without showing either that its cluster recovered, or that it never does.
+pub(crate) fn is_stalled(results: &RunResults) -> bool {
+    let is_late = results.evidence.iter().any(|it| it.name == RECOVERED && !it.met);
+    let is_explained = results.interrupted || !results.assessment.findings.is_empty() || results.ops.ok == 0;
+    results.stalled_on_busy_host || is_late && !is_explained
+}
+
 /// The run of a hunt that waits to be repeated, or is being repeated.
 #[derive(Default)]
 pub(crate) struct Stalls<T> {
@@ -50,7 +58,7 @@ pub(crate) struct Stalls<T> {
 impl<T: Clone> Stalls<T> {
     /// Takes a finished run into account.
     pub(crate) fn learn(&mut self, run: &T, results: &RunResults) {
-        if results.stalled_on_busy_host && !self.is_exclusive() && self.repeats < REPEATS_MAX {
+        if is_stalled(results) && !self.is_exclusive() && self.repeats < REPEATS_MAX {
             (self.waiting, self.repeats) = (Some((run.clone(), results.load_seconds)), self.repeats + 1);
         }
     }

@@ -7,6 +7,7 @@ use splitbrain_reports::assessment::{Assessment, Gap, Limit};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::record::Record;
+use crate::executor::stalls::is_stalled;
 use crate::exit::Exit;
 use crate::output;
 use crate::verdict::evidence::{RECOVERED, SERVED_AT_THE_END};
@@ -15,7 +16,7 @@ use crate::verdict::evidence::{RECOVERED, SERVED_AT_THE_END};
 #[derive(Default)]
 pub(super) struct Observed {
     all: Assessment,
-    /// By seed, the runs whose cluster did not serve on a busy host. Only their repetition closes such a gap.
+    /// By seed, the runs whose cluster was not seen to recover. Only their repetition closes such a gap.
     stalled: BTreeMap<u64, (PathBuf, String)>,
     interrupted_runs: u64,
     /// The runs that abandoned their schedule, but then recovered.
@@ -47,7 +48,7 @@ impl Observed {
 
     /// Opens or closes the gap of a run that has ended.
     pub(super) fn track_stall(&mut self, results: &RunResults, directory: &Path) {
-        if results.stalled_on_busy_host {
+        if is_stalled(results) {
             self.stalled
                 .insert(results.seed, (directory.to_owned(), results.reason.clone()));
         } else if !results.interrupted && results.assessment.errors.is_empty() {
@@ -197,6 +198,21 @@ mod tests {
         assert_eq!(outcome(false, true, false), (Exit::Pass, 1));
         assert_eq!(outcome(true, true, false), (Exit::Unknown, 1));
         assert_eq!(outcome(true, false, false), (Exit::Unknown, 0));
+    }
+
+    #[test]
+    fn a_run_that_did_not_recover_prevents_a_pass_until_its_repetition_does() {
+        let run = |seed, met| {
+            let recovered = json!({"name": RECOVERED, "met": met, "required": true, "detail": ""});
+            let mut results = samples::run(&[]);
+            (results.seed, results.ops.ok) = (seed, 100);
+            results.evidence = vec![serde_json::from_value(recovered).unwrap()];
+            results
+        };
+        let exit_after_unrecovered = |next| exit_after(&[run(1, false), next]).0;
+        assert_eq!(exit_after_unrecovered(run(2, true)), Exit::Unknown);
+        assert_eq!(exit_after_unrecovered(run(1, false)), Exit::Unknown);
+        assert_eq!(exit_after_unrecovered(run(1, true)), Exit::Pass);
     }
 
     #[test]
