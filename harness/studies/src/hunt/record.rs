@@ -18,6 +18,9 @@ use crate::verdict::evidence::{AT_THE_END, FINAL_READS, SERVED_AT_THE_END, SUITE
 const NO_FAILOVER: &str =
     "No failover happened. Raise --budget, or give the system's failover time with --failover-time.";
 
+/// The name of the gap of a hunt that did not do all that it was asked to.
+pub(super) const UNFINISHED: &str = "unfinished";
+
 /// A search that has ended.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Record {
@@ -247,7 +250,10 @@ impl Record {
                 paragraphs.push(match assessment.verdict() {
                     RunVerdict::Unknown
                         if assessment.findings.is_empty()
-                            && assessment.gaps.iter().any(|gap| gap.name == FAULTS_TESTED) =>
+                            && assessment
+                                .gaps
+                                .iter()
+                                .any(|gap| [FAULTS_TESTED, UNFINISHED].contains(&gap.name.as_str())) =>
                     {
                         format!("? {}: too little was tested", self.subject)
                     }

@@ -165,7 +165,7 @@ impl<'a> Search<'a> {
         let selected = turns.iter().filter(|_| !options.strategy.is_empty());
         let needs_faults =
             !field.kinds.is_empty() && turns.iter().any(|it| !matches!(it, Strategy::Contention));
-        let untried = selected.map(|strategy| strategy.name()).collect();
+        let untried = Vec::from_iter(BTreeSet::from_iter(selected.map(|strategy| strategy.name())));
         Ok(Self {
             directory,
             arguments,

@@ -6,7 +6,7 @@ use splitbrain_reports::hunt::Grid;
 
 use super::Search;
 use crate::hunt::omitted::{Omitted, omitted};
-use crate::hunt::record::{Record, Seen};
+use crate::hunt::record::{Record, Seen, UNFINISHED};
 use crate::hunt::{crash_points, report};
 
 impl Search<'_> {
@@ -60,13 +60,15 @@ impl Search<'_> {
         }
         let unfinished = match self.executor.interrupted() {
             Some(_) => Some("A signal ended the hunt, so its last runs were not checked.".to_owned()),
-            None => (!self.untried.is_empty())
-                .then(|| format!("No run tested the strategy {}.", self.untried.join(" or "))),
+            None => self.invalid_options().or_else(|| {
+                let untried = self.untried.join(" or ");
+                (!untried.is_empty()).then(|| format!("No run tested the strategy {untried}."))
+            }),
         };
         let unfinished = unfinished.filter(|_| record.found.is_none());
         assessment
             .gaps
-            .extend(unfinished.map(|detail| Gap::new("unfinished", detail, None)));
+            .extend(unfinished.map(|detail| Gap::new(UNFINISHED, detail, None)));
         assessment
     }
 
