@@ -281,7 +281,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     };
     let mut search = Search::new(&directory, options, plan, corpus)?;
     let stop = match search.run() {
-        Err(failure) if !search.findings.is_empty() => {
+        Err(failure) if search.has_finding() => {
             output::note(&format!("error: {failure}"));
             Stop::Found
         }

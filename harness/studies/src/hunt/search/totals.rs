@@ -24,6 +24,12 @@ impl Search<'_> {
         self.starts.error().filter(|_| self.record.runs > 0)
     }
 
+    /// Whether any run has had a confirmed finding.
+    pub(in crate::hunt) fn has_finding(&self) -> bool {
+        let assessment = self.observed.assessment(&self.record);
+        self.record.found.is_some() || assessment.confirmed().next().is_some()
+    }
+
     pub(in crate::hunt) fn omitted(&self) -> Vec<Omitted> {
         if self.record.only_crash_points || self.only_surveys && self.untried.is_empty() {
             return Vec::new();
