@@ -178,6 +178,9 @@ pub struct FaultRecord {
     /// The event at which it was injected, as a clause: "after it synced `wal`".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<String>,
+    /// Whether it was injected after that event had passed, or healed although its `until` trigger had not fired.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub missed_trigger: bool,
     /// Why the system rejected an action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejection: Option<String>,

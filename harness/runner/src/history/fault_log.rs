@@ -154,7 +154,13 @@ impl NemesisLog {
                     evidence,
                 });
             }
-            Event::Missed { id, reason } => self.state().missed.push((id, reason)),
+            Event::Missed { id, reason } => {
+                let mut state = self.state();
+                if let Some(fault) = state.faults.get_mut(&id) {
+                    fault.missed_trigger = true;
+                }
+                state.missed.push((id, reason));
+            }
             // Deaths are asked of the cluster at the end, those after the last fault among them.
             Event::Died { death, .. } => {
                 tracing::error!("{death}");

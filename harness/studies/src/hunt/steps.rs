@@ -1,5 +1,6 @@
 //! The strategy `steps`: runs whose episodes are drawn from all combinations, and what each of them has shown.
 
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::FaultRecord;
 
 use super::combinations::{Combination, Counts, NODES_MIN, State};
@@ -109,8 +110,15 @@ impl Steps {
         })
     }
 
-    /// Counts the episodes of a run that has injected these faults.
-    pub(super) fn learn(&mut self, trial: &Trial, faults: &[FaultRecord], known: &mut Counts) {
+    /// Counts the episodes of a run that has injected these faults. They are tests only if it `is_complete`, because a lost
+    /// write may show only in the final reads.
+    pub(super) fn learn(
+        &mut self,
+        trial: &Trial,
+        faults: &[FaultRecord],
+        is_complete: bool,
+        known: &mut Counts,
+    ) {
         let record = |id: usize| faults.iter().find(|it| it.id as usize == id);
         let reached = trial
             .planned
@@ -126,7 +134,12 @@ impl Steps {
             known.add_attempt(combination);
             let is_injected = |id| record(id).is_some_and(|it| it.rejection.is_none());
             let has_effect = record(disturbance).is_some_and(|it| it.proven && it.trigger.is_some());
-            if has_effect && (first..=disturbance + 1).all(is_injected) {
+            // The outages that provoke a state often hide each other, so only a membership change must be confirmed.
+            let is_planned = |it: &FaultRecord| {
+                !it.missed_trigger && (it.proven || it.kind != FaultKind::Membership.name())
+            };
+            let has_state = (first..disturbance).all(|id| record(id).is_some_and(is_planned));
+            if is_complete && has_state && has_effect && (first..=disturbance + 1).all(is_injected) {
                 self.counts.add_test(combination);
                 known.add_test(combination);
             }
@@ -168,20 +181,23 @@ mod tests {
             disturbance,
             ..
         } = trial.planned[0];
-        let mut learn = |ids: std::ops::Range<usize>| {
+        let mut learn = |ids: std::ops::Range<usize>, missed_trigger, is_complete| {
             let record = |id| FaultRecord {
                 id: id as u32,
                 proven: true,
                 trigger: Some(String::new()),
+                missed_trigger,
                 ..FaultRecord::default()
             };
             let mut known = Counts::default();
-            steps.learn(&trial, &Vec::from_iter(ids.map(record)), &mut known);
+            steps.learn(&trial, &Vec::from_iter(ids.map(record)), is_complete, &mut known);
             (known.get(combination).attempts, known.get(combination).tests)
         };
-        assert_eq!(learn(0..0), (0, 0));
-        assert_eq!(learn(0..disturbance + 1), (1, 0));
-        assert_eq!(learn(1..disturbance + 2), (1, 0));
-        assert_eq!(learn(0..disturbance + 2), (1, 1));
+        assert_eq!(learn(0..0, false, true), (0, 0));
+        assert_eq!(learn(0..disturbance + 1, false, true), (1, 0));
+        assert_eq!(learn(1..disturbance + 2, false, true), (1, 0));
+        assert_eq!(learn(0..disturbance + 2, true, true), (1, 0));
+        assert_eq!(learn(0..disturbance + 2, false, false), (1, 0));
+        assert_eq!(learn(0..disturbance + 2, false, true), (1, 1));
     }
 }

@@ -129,7 +129,7 @@ impl Search<'_> {
                 .pairs
                 .learn((&trial, &self.field), faults, &roles, lines);
         }
-        (self.generator.steps).learn(&fitted, faults, &mut self.corpus.combinations);
+        (self.generator.steps).learn(&fitted, faults, is_complete, &mut self.corpus.combinations);
         if self.field.learn_syncs(faults, &file_events) {
             output::note(
                 "note: the nodes do not sync their files under load, so faults no longer wait for a sync",
