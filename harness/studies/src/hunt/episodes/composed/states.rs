@@ -188,7 +188,11 @@ impl Episodes<'_> {
 
     /// The first sign that the step has ended.
     pub(super) fn after(&mut self, combination: Combination, performer: Option<usize>) -> Trigger {
-        self.script.wait(SETTLE_MS);
+        self.script.wait(match combination.state {
+            // A change is only requested, and clients are served meanwhile.
+            State::Change(_) => self.script.times.start_ms + self.script.times.failover_ms,
+            _ => SETTLE_MS,
+        });
         let mut at = self.served();
         let (node, peer) = match (performer, combination.state) {
             (Some(fault), _) => (self.script.selector("previous", fault), self.source(performer)),
