@@ -191,8 +191,13 @@ impl CrashPoints {
             && self.cpu_seconds <= SHARE_MAX * cpu_seconds
     }
 
-    /// The next run; `None` if there is none now.
-    pub(super) fn next(&mut self, field: &Field, times: Times, may_be_heavy: bool) -> Option<Trial> {
+    /// The next run, for which there are `left_ms`; `None` if there is none now.
+    pub(super) fn next(
+        &mut self,
+        field: &Field,
+        (times, left_ms): (Times, u64),
+        may_be_heavy: bool,
+    ) -> Option<Trial> {
         let seed = self.random.below(u64::from(u32::MAX));
         let (mut faults, mut now_ms, mut is_heavy) = (Vec::new(), times.phase_ms(), true);
         if self.points.is_empty() {
@@ -226,7 +231,13 @@ impl CrashPoints {
                 faults.extend(self.crash(crash, field, now_ms, times));
                 self.running.push((seed, first..faults.len(), crash));
                 now_ms = faults.last()?.stop_ms + times.start_ms + 3 * DOWN_MS;
-                if faults.iter().filter(|fault| fault.until.is_some()).count() == SNAPSHOTS_PER_RUN {
+                // Each crash in background work may wait for as long as a whole run.
+                let long_waits = faults
+                    .iter()
+                    .filter(|it| it.at.as_ref().is_some_and(|at| at.wait_ms() >= run_ms(times)));
+                if (long_waits.count() as u64 + 1) * run_ms(times) > left_ms.max(run_ms(times))
+                    || faults.iter().filter(|fault| fault.until.is_some()).count() == SNAPSHOTS_PER_RUN
+                {
                     break;
                 }
             }
@@ -426,13 +437,27 @@ mod tests {
         let field = Field::unrestricted("raft");
         let times = Times::FAST;
         let mut crashes = CrashPoints::new(&field, 1);
-        let survey = crashes.next(&field, times, true).unwrap();
+        let survey = crashes.next(&field, (times, u64::MAX), true).unwrap();
         crashes.learn(survey.seed, &[], &[event(None, 2, FileOp::Write, "wal", 1)], true);
         for is_complete in [false, true] {
-            let trial = crashes.next(&field, times, true).unwrap();
+            let trial = crashes.next(&field, (times, u64::MAX), true).unwrap();
             crashes.learn(trial.seed, &[fault(0), fault(1)], &[], is_complete);
             assert_eq!([crashes.points[0].one, crashes.points[0].all], [is_complete; 2]);
         }
+    }
+
+    #[test]
+    fn a_run_has_only_as_many_crashes_in_background_work_as_fit_into_its_time() {
+        let (field, times) = (Field::unrestricted("raft"), Times::FAST);
+        let crashes_within = |runs: u64| {
+            let mut crashes = CrashPoints::new(&field, 1);
+            let survey = crashes.next(&field, (times, u64::MAX), true).unwrap();
+            let events = ["a", "b", "c"].map(|path| event(None, 1, FileOp::Rename, path, 1));
+            crashes.learn(survey.seed, &[], &events, true);
+            let trial = crashes.next(&field, (times, runs * run_ms(times)), true);
+            trial.unwrap().schedule.events.len()
+        };
+        assert_eq!([1, 3, 100].map(crashes_within), [1, 3, CRASHES_PER_RUN]);
     }
 
     #[test]
@@ -440,7 +465,7 @@ mod tests {
         let field = Field::unrestricted("raft");
         let times = Times::FAST;
         let mut crashes = CrashPoints::new(&field, 1);
-        let survey = crashes.next(&field, times, true).unwrap();
+        let survey = crashes.next(&field, (times, u64::MAX), true).unwrap();
         let switch = |node, healed| FileEvent {
             healed,
             ..event(Some(0), node, FileOp::Rename, "wal", 1)
@@ -454,10 +479,10 @@ mod tests {
         let phases = |crashes: &CrashPoints| Vec::from_iter(crashes.points().into_iter().map(|it| it.phase));
         assert_eq!(phases(&crashes), [STEADY, "start-up"]);
         // The restarts are injected, but the crashes 1 and 3 after them are not.
-        let light = crashes.next(&field, times, false).unwrap();
+        let light = crashes.next(&field, (times, u64::MAX), false).unwrap();
         crashes.learn(light.seed, &[0, 2].map(fault), &[], true);
-        assert!(crashes.next(&field, times, false).is_none());
-        let heavy = crashes.next(&field, times, true).unwrap();
+        assert!(crashes.next(&field, (times, u64::MAX), false).is_none());
+        let heavy = crashes.next(&field, (times, u64::MAX), true).unwrap();
         crashes.learn(heavy.seed, &[0, 1].map(fault), &[], true);
         assert_eq!(phases(&crashes), [STEADY]);
         assert!(!crashes.has_more());

@@ -161,8 +161,10 @@ impl Search<'_> {
                 left.as_secs()
             ));
         }
-        (is_due && fits && !self.pacing.is_probing())
-            .then(|| self.crash_points.next(&self.field, times, may_be_heavy))?
+        (is_due && fits && !self.pacing.is_probing()).then(|| {
+            self.crash_points
+                .next(&self.field, (times, left_ms), may_be_heavy)
+        })?
     }
 
     /// Where the faults of a run are written.
