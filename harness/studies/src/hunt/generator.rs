@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_nemesis::schedule::{Bursts, FaultKind, Intervals, Moment, Schedule};
 
+use super::combinations::State;
 use super::corpus::Corpus;
 use super::crashes;
 use super::episodes::{self, Episodes, Shape};
@@ -117,8 +118,15 @@ impl Generator {
                 None => (Strategy::Bursts, self.bursts(field, times, load_ms)),
             },
         };
-        // The first run shows whether the system works at all, and these keep the options of the run that they vary.
-        if !is_first && !matches!(strategy, Strategy::Mutation | Strategy::Pairs) {
+        let awaits_compaction = trial
+            .planned
+            .iter()
+            .any(|it| it.combination.state == State::Compaction);
+        if awaits_compaction {
+            // Its operations were recorded with these options.
+            field.varied.choose_first(&mut trial);
+        } else if !is_first && !matches!(strategy, Strategy::Mutation | Strategy::Pairs) {
+            // The first run shows whether the system works at all, and pairs keep the options of the run that they vary.
             field.varied.vary(&mut trial, &mut self.random);
         }
         Trial {
