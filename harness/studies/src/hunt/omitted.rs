@@ -3,6 +3,7 @@
 use serde::Serialize;
 use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind};
 
+use super::combinations::NODES_MIN;
 use super::field::Field;
 use super::pacing::Times;
 
@@ -31,6 +32,11 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
             !has_episodes,
             "every strategy with events except chain",
             "several nodes that can fail over",
+        ),
+        (
+            has_episodes && field.sizes[0] < NODES_MIN,
+            "steps",
+            "three nodes or more in every run",
         ),
         (
             has_leader && !field.has_leases(),
@@ -92,6 +98,11 @@ mod tests {
         assert_eq!(of("etcd"), ["`lease = true` in a [[read-mode]]"]);
         let plain = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/plain-raft.toml");
         assert_eq!(of(plain), ["`sessions = true`"]);
+        let two_nodes = Field {
+            sizes: vec![2, 3],
+            ..Field::unrestricted("etcd")
+        };
+        assert_eq!(omitted(&two_nodes, times)[0].strategies, "steps");
         for (sees_files, expected) in [(true, "the fault power"), (false, "access to /dev/fuse")] {
             let mut field = Field::unrestricted("etcd");
             field.kinds.retain(|(kind, _)| *kind != FaultKind::Power);
