@@ -55,12 +55,11 @@ fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omi
     let late = Some(search.without_turn()).filter(|it| !it.is_empty());
     let late = late.map(|names| format!("The hunt ended before the turn of {}.", names.join(", ")));
     let workloads = Some(&search.untested_workloads).filter(|it| !it.is_empty());
-    let workloads = workloads.map(|names| {
-        format!(
-            "Workloads without a run: {}. Raise --budget, or use --workload.",
-            names.join(", ")
-        )
-    });
+    let fix = match options.crash_points || !options.strategy.is_empty() {
+        true => "Select one with --workload",
+        false => "Raise --budget, or use --workload",
+    };
+    let workloads = workloads.map(|names| format!("Workloads without a run: {}. {fix}.", names.join(", ")));
     strategies
         .chain(late)
         .chain(workloads)
