@@ -6,13 +6,10 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::combinations::Counts;
-use super::promising::Promising;
 use super::seen::Seen;
-use super::trial::Trial;
 use crate::failure::{Failure, Result};
 use crate::report::coverage::Sight;
 use crate::store::RunFolder;
-use crate::workload::Random;
 
 /// The version of the format.
 const VERSION: u32 = 1;
@@ -27,10 +24,10 @@ pub(super) struct Corpus {
     pub(super) runs: u64,
     /// All that was ever seen.
     pub(super) seen: Seen,
-    /// The fault weights of earlier releases. They are preserved, but not used.
+    /// The fault weights and the schedules of earlier releases. They are preserved, but not used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     worth: Option<serde_json::Value>,
-    kept: Promising,
+    kept: Vec<serde_json::Value>,
     #[serde(default, skip_serializing_if = "Counts::is_empty")]
     pub(super) combinations: Counts,
 }
@@ -50,7 +47,7 @@ impl Corpus {
             runs: 0,
             seen: Seen::default(),
             worth: None,
-            kept: Promising::default(),
+            kept: Vec::new(),
             combinations: Counts::default(),
         }
     }
@@ -108,74 +105,32 @@ impl Corpus {
         })
     }
 
-    /// Takes into account what a run showed. Returns how much of it was new.
-    pub(super) fn learn(&mut self, trial: &Trial, sights: &[Sight]) -> usize {
+    /// Adds the coverage of a run.
+    pub(super) fn learn(&mut self, sights: &[Sight]) {
         self.runs += 1;
-        let new = sights.iter().filter(|sight| self.seen.add(sight)).count();
-        if new > 0 && !trial.schedule.events.is_empty() {
-            self.kept.keep(trial.clone(), new);
+        for sight in sights {
+            self.seen.add(sight);
         }
-        new
-    }
-
-    /// One of the runs that showed something new, of those that `fit` this search: the more it showed, and the fewer were made of it,
-    /// the more likely.
-    pub(super) fn choose(&mut self, fits: impl Fn(&Trial) -> bool, random: &mut Random) -> Option<Trial> {
-        self.kept.choose(fits, random)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_nemesis::schedule::{FaultKind, Intervals, Schedule};
 
     use super::*;
     use crate::hunt::seen::tests::sight;
-
-    fn trial(seed: u64) -> Trial {
-        let intervals = Intervals::for_time_limit(9_000);
-        Trial {
-            nodes: 3,
-            observers: 0,
-            load: vec![("workload".to_owned(), "register".to_owned())],
-            load_ms: 9_000,
-            schedule: Schedule::generate(seed, &[FaultKind::Kill], 9_000, &intervals, 3).unwrap(),
-            seed,
-            ..Trial::default()
-        }
-    }
-
-    #[test]
-    fn what_showed_more_is_chosen_more_often_but_not_for_ever() {
-        let mut corpus = Corpus::new("raft");
-        let mut random = Random::new(1, "corpus");
-        assert!(corpus.choose(|_| true, &mut random).is_none());
-        assert_eq!(
-            corpus.learn(&trial(1), &[sight(1, None), sight(2, None), sight(1, None)]),
-            2
-        );
-        assert_eq!(corpus.learn(&trial(2), &[sight(1, None), sight(2, None)]), 0);
-        let many: Vec<Sight> = (10..40).map(|number| sight(number, Some(0))).collect();
-        assert_eq!(corpus.learn(&trial(3), &many), 30);
-        let chosen: Vec<u64> = (0..60)
-            .map(|_| corpus.choose(|_| true, &mut random).unwrap().seed)
-            .collect();
-        let times = |seed| chosen.iter().filter(|chosen| **chosen == seed).count();
-        assert_eq!(times(2), 0, "it showed nothing new");
-        assert!(times(3) > times(1) && times(1) > 5, "{chosen:?}");
-        assert!(corpus.choose(|trial| trial.nodes == 5, &mut random).is_none());
-    }
 
     #[test]
     fn a_search_goes_on_where_the_last_one_ended() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("corpus/raft.json");
         let mut corpus = Corpus::open(&path, "raft").unwrap();
-        corpus.learn(&trial(1), &[sight(1, Some(0))]);
+        corpus.learn(&[sight(1, Some(0))]);
         corpus.write(&path).unwrap();
         let mut again = Corpus::open(&path, "raft").unwrap();
         assert_eq!((again.runs, again.seen.count()), (1, 1));
-        assert_eq!(again.learn(&trial(2), &[sight(1, Some(0))]), 0);
+        again.learn(&[sight(1, Some(0))]);
+        assert_eq!((again.runs, again.seen.count()), (2, 1));
         let of_another = Corpus::open(&path, "zab").unwrap_err().to_string();
         assert!(
             of_another.contains("it belongs to raft, not to zab"),

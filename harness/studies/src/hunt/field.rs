@@ -12,7 +12,6 @@ use splitbrain_systems::{Clocks, MembershipChanges, System};
 use super::corruption::Corruptions;
 use super::swarm::Swarm;
 use super::throttle::Throttle;
-use super::trial::Trial;
 use crate::catalog;
 use crate::claims;
 use crate::config::{uses_virtual_clocks, voids_trust_in_clocks};
@@ -142,7 +141,7 @@ impl Field {
         self.kinds.iter().any(|(known, _)| *known == kind)
     }
 
-    /// Whether the system must tolerate this variant, and has it. Its file may have lost an action since a corpus was saved.
+    /// Whether the system must tolerate this variant, and has it.
     pub(super) fn has_variant(&self, variant: FaultVariant) -> bool {
         let FaultVariant::Action(name) = variant else {
             return !variant.must_be_asked_for() || self.corruptions.contains(variant);
@@ -154,22 +153,6 @@ impl Field {
                 .actions
                 .iter()
                 .any(|action| action.name == name)
-    }
-
-    /// Whether a run of an earlier search is one that this search may make.
-    pub(super) fn has(&self, trial: &Trial) -> bool {
-        let is_served = |name: &str| self.workloads.iter().any(|workload| workload.name == name);
-        self.sizes.contains(&trial.nodes)
-            && self.varied.has(trial)
-            && trial.schedule.kinds().into_iter().all(|kind| self.has_kind(kind))
-            && (self.sees_messages || !trial.schedule.needs(Facility::Queues))
-            && (self.sees_files || !trial.schedule.needs(Facility::Disks))
-            && trial
-                .schedule
-                .events
-                .iter()
-                .all(|fault| self.has_variant(fault.variant))
-            && trial.workload().is_none_or(is_served)
     }
 
     /// A few types of fault for one run, drawn by their weights.

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_nemesis::schedule::{Bursts, FaultKind, Intervals, Moment, Schedule};
+use splitbrain_nemesis::schedule::{Bursts, FaultKind, Intervals, Schedule};
 
-use super::combinations::State;
-use super::corpus::Corpus;
+use super::combinations::{Counts, State};
 use super::crashes;
-use super::episodes::{self, Episodes, Shape};
+use super::episodes::{Episodes, Shape};
 use super::field::Field;
 use super::loads::Load;
 use super::pacing::Times;
@@ -74,7 +73,7 @@ impl Generator {
 
     /// The next run, if there is time for `left_ms` of load. Steps, or else bursts, replace a strategy that is impossible
     /// with this system.
-    pub(super) fn next(&mut self, field: &Field, corpus: &mut Corpus, times: Times, left_ms: u64) -> Trial {
+    pub(super) fn next(&mut self, field: &Field, known: &Counts, times: Times, left_ms: u64) -> Trial {
         let (mut strategy, load_ms) = (self.turns[self.turn % self.turns.len()], self.next_ms(times));
         self.turn += 1;
         if strategy.needs_leases() {
@@ -91,8 +90,8 @@ impl Generator {
         }
         let mut trial = match strategy {
             Strategy::Episodes(shape) => self.episodes(shape, field, times, (load_ms, left_ms)),
-            Strategy::Steps(focus) => self.steps(focus, (field, times), corpus, (load_ms, left_ms)),
-            Strategy::Mutation => self.mutation(field, corpus),
+            Strategy::Steps(focus) => self.steps(focus, (field, times), known, (load_ms, left_ms)),
+
             Strategy::Crashes => self.crashes(field, times, load_ms),
             Strategy::Contention => self.contention(field, load_ms),
             Strategy::Pairs => self.pairs(field, times, (load_ms, left_ms)),
@@ -104,7 +103,7 @@ impl Generator {
         );
         if trial.is_none() && !is_timed {
             strategy = Strategy::Steps(Focus::ALL);
-            trial = self.steps(Focus::ALL, (field, times), corpus, (load_ms, left_ms));
+            trial = self.steps(Focus::ALL, (field, times), known, (load_ms, left_ms));
         }
         let is_first = self.turn == 1;
         // A system that cannot fail over has few other turns, and its bugs are mostly races between clients.
@@ -125,7 +124,7 @@ impl Generator {
         if awaits_compaction {
             // Its operations were recorded with these options.
             field.varied.choose_first(&mut trial);
-        } else if !is_first && !matches!(strategy, Strategy::Mutation | Strategy::Pairs) {
+        } else if !is_first && !matches!(strategy, Strategy::Pairs) {
             // The first run shows whether the system works at all, and pairs keep the options of the run that they vary.
             field.varied.vary(&mut trial, &mut self.random);
         }
@@ -285,18 +284,12 @@ impl Generator {
         &mut self,
         focus: Focus,
         (field, times): (&Field, Times),
-        corpus: &Corpus,
+        known: &Counts,
         (load_ms, left_ms): (u64, u64),
     ) -> Option<Trial> {
         let factor = if self.turn > SHORT_TURNS { 3 } else { 2 };
         let load_ms = (factor * load_ms).max(FAILOVERS * times.failover_ms).min(left_ms);
-        (self.steps).next(
-            (field, times),
-            focus,
-            &corpus.combinations,
-            load_ms,
-            &mut self.random,
-        )
+        (self.steps).next((field, times), focus, known, load_ms, &mut self.random)
     }
 
     fn pairs(&mut self, field: &Field, times: Times, (load_ms, left_ms): (u64, u64)) -> Option<Trial> {
@@ -359,60 +352,31 @@ impl Generator {
             ..Trial::default()
         })
     }
-
-    /// A run that reached new coverage, with a third of its faults at other nodes and events.
-    fn mutation(&mut self, field: &Field, corpus: &mut Corpus) -> Option<Trial> {
-        let random = &mut self.random;
-        let mut trial = corpus.choose(|trial| field.has(trial), random)?;
-        trial.planned.clear();
-        let has_triggers = trial.has_triggers();
-        for fault in &mut trial.schedule.events {
-            if random.below(3) > 0 {
-                continue;
-            }
-            fault.seed = random.below(u64::MAX);
-            match &mut fault.at {
-                Some(at) if at.count.is_some() => at.count = Some(episodes::count(at.event, random)),
-                None if !has_triggers => fault.when = fault.when.xor(Some(random.choose(&Moment::ALL))),
-                _ => {}
-            }
-        }
-        if !has_triggers {
-            trial.schedule = Schedule::fitted(trial.schedule.events, trial.load_ms, trial.nodes.into());
-        }
-        Some(trial)
-    }
 }
 
 #[cfg(test)]
 mod tests {
 
-    use splitbrain_nemesis::schedule::{EventKind, FileOp, Trigger};
+    use splitbrain_nemesis::facility::Facility;
+    use splitbrain_nemesis::schedule::{EventKind, FileOp, ScheduledFault, Trigger};
 
     use super::*;
     use crate::config::configure;
-    use crate::hunt::seen::tests::sight;
     use crate::hunt::strategy::{rotation, turns};
     use crate::options::TestOptions;
-
-    fn all_turns() -> Vec<Strategy> {
-        let mut turns = rotation();
-        turns.insert(12, Strategy::Mutation);
-        turns
-    }
 
     /// Checks that `run` accepts each generated run, and returns their strategies.
     fn strategies(field: &Field, turns: u64) -> BTreeSet<String> {
         let directory = tempfile::tempdir().unwrap();
-        let (mut generator, mut corpus) = (Generator::new(1, field, all_turns()), Corpus::new("test"));
+        let mut generator = Generator::new(1, field, rotation());
         let times = Times::FAST;
         let lines = [
             (2, "n1", "lost contact with n2"),
             (4, "n2", "installing a snapshot"),
         ];
         crate::hunt::pairs::tests::learn(&mut generator.pairs, field, &lines);
-        let mut check = |turn| {
-            let trial = generator.next(field, &mut corpus, times, 3_000);
+        let mut check = |_| {
+            let trial = generator.next(field, &Counts::default(), times, 3_000);
             let arguments = trial
                 .arguments(&directory.path().join("faults.toml"), 1)
                 .unwrap()
@@ -421,8 +385,18 @@ mod tests {
             if let Err(error) = configure(TestOptions::from_command(&command).unwrap()) {
                 panic!("{}: {command}: {error}", trial.strategy);
             }
-            assert!(field.has(&trial), "{trial:?}");
-            corpus.learn(&trial, &[sight(turn, None)]);
+            let schedule = &trial.schedule;
+            let is_allowed =
+                |it: &ScheduledFault| field.has_kind(it.variant.kind()) && field.has_variant(it.variant);
+            assert!(
+                schedule.events.iter().all(is_allowed) && field.sizes.contains(&trial.nodes),
+                "{trial:?}"
+            );
+            assert!(
+                field.sees_messages || !schedule.needs(Facility::Queues),
+                "{trial:?}"
+            );
+            assert!(field.sees_files || !schedule.needs(Facility::Disks), "{trial:?}");
             trial.strategy
         };
         (0..turns).map(&mut check).collect()
@@ -430,7 +404,7 @@ mod tests {
 
     #[test]
     fn every_strategy_generates_valid_runs() {
-        let all: BTreeSet<_> = all_turns().iter().map(|it| it.name().to_owned()).collect();
+        let all: BTreeSet<_> = rotation().iter().map(|it| it.name().to_owned()).collect();
         for system in ["raft", "zab", "etcd"] {
             let (mut field, mut all) = (Field::unrestricted(system), all.clone());
             let step = |op| Trigger {
@@ -460,9 +434,10 @@ mod tests {
             ("lagging-node", "snapshot backlog catch-up"),
             ("relayed-catch-up", "catch-up"),
             ("interrupted-change", "action"),
+            ("mutation", ""),
         ] {
             let mut generator = Generator::new(1, &field, turns(&[name.to_owned()]).unwrap());
-            let trial = generator.next(&field, &mut Corpus::new("test"), Times::FAST, 9_000);
+            let trial = generator.next(&field, &Counts::default(), Times::FAST, 9_000);
             assert_eq!(trial.strategy, name);
             let first = trial.planned[0].combination.state.to_string();
             assert!(state.split(' ').any(|it| first.starts_with(it)), "{first}");

@@ -1,13 +1,8 @@
 //! `hunt`: searches for a violation without a recipe.
 //!
-//! ```text
-//!    ┌─────────────────────────────── corpus: runs that reached new coverage ◀──┐
-//!    ▼                                                                          │ no
-//! generator: each strategy in turn ─▶ pool: runs in parallel ───────────▶ a violation? ─ yes ─▶ shrink
-//! ```
-//!
-//! Most runs are episodes of faults at events (`episodes/`). The others have bursts of timed faults, or test `crash_points/`.
-//! Coverage is the traffic between nodes around a fault, as `run --coverage` records it (Mallory: Meng et al., CCS 2023).
+//! The generator lets each strategy write a run in turn, and the search executes them in parallel. Most runs are episodes of
+//! faults at events (`episodes/`). The others have bursts of timed faults, or test `crash_points/`. The corpus remembers
+//! which combinations of states and faults were tested.
 //! The bundled protocols are simulated at the same time, with the CPU time that is left (`simulator.rs`).
 
 mod combinations;
@@ -28,7 +23,6 @@ mod omitted;
 mod overdue;
 mod pacing;
 mod pairs;
-mod promising;
 mod record;
 mod report;
 mod script;
@@ -127,7 +121,7 @@ pub struct HuntOptions {
     /// Corpus file to resume from and update [default: corpus/SYSTEM.json in the store]
     #[arg(long, value_name = "FILE")]
     corpus: Option<PathBuf>,
-    /// Generate every run at random, without coverage feedback or a corpus
+    /// Neither read nor update a corpus, and do not guide the simulator
     #[arg(long, conflicts_with = "corpus")]
     unguided: bool,
     /// Only crash nodes after each distinct file operation, and stop when all are covered

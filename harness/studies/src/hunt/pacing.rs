@@ -1,6 +1,6 @@
 //! Fitting the runs of a hunt to the system's failover time.
 //!
-//! Timed faults are generated, and stored in the corpus, for a fast system. For a slow one they are stretched just before they run.
+//! Timed faults are generated for a fast system. For a slow one they are stretched just before they run.
 
 use std::time::Duration;
 

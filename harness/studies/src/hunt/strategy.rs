@@ -13,8 +13,6 @@ pub(super) enum Strategy {
     Episodes(Shape),
     /// Timed faults. Each workload gets one such run first.
     Bursts,
-    /// A variation of a run that reached new coverage. It has found no measured bug, so it must be selected.
-    Mutation,
     Crashes,
     /// Many clients on few keys, without faults.
     Contention,
@@ -39,8 +37,12 @@ impl Focus {
         name: "interrupted-change",
         includes: |state| matches!(state, State::Change(_)),
     };
-    /// These names were released for episodes of their own.
-    const RELEASED: [Self; 2] = [
+    /// These names were released for strategies of their own.
+    const RELEASED: [Self; 3] = [
+        Self {
+            name: "mutation",
+            ..Self::ALL
+        },
         Self {
             name: "lagging-node",
             includes: |state| matches!(state, State::Snapshot | State::Backlog | State::CatchUp),
@@ -101,7 +103,6 @@ impl Strategy {
             Self::Episodes(Shape::Chain) => "chain",
             Self::Steps(focus) => focus.name,
             Self::Bursts => "bursts",
-            Self::Mutation => "mutation",
             Self::Crashes => "crashes",
             Self::Contention => "contention",
             Self::Pairs => "pairs",
@@ -120,7 +121,6 @@ pub(super) fn turns(wanted: &[String]) -> Result<Vec<Strategy>> {
     }
     let mut all = rotation();
     all.extend(Focus::RELEASED.map(Strategy::Steps));
-    all.push(Strategy::Mutation);
     all.sort_by_key(|it| it.name());
     all.dedup_by_key(|it| it.name());
     let find = |name: &String| names::find("strategy", name, &all, |it| it.name()).copied();

@@ -43,11 +43,6 @@ impl Swarm {
         trial.load.extend(first.map(|text| (FLAG.to_owned(), text)));
     }
 
-    /// Whether the file still lists the options of a trial from the corpus.
-    pub(super) fn has(&self, trial: &Trial) -> bool {
-        settings(trial).all(|text| self.settings().any(|listed| listed == text))
-    }
-
     /// Every value, as `NAME=VALUE`.
     fn settings(&self) -> impl Iterator<Item = String> {
         let lists = self.0.iter();
@@ -176,8 +171,6 @@ mod tests {
         let draw = |_| {
             let mut trial = Trial::default();
             swarm.vary(&mut trial, &mut random);
-            assert!(swarm.has(&trial));
-            assert_eq!(Swarm::default().has(&trial), trial.load.is_empty());
             with_options(&trial, "")
         };
         let expected = [

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::{EventKind, Schedule, ScheduledFault, Trigger};
 use splitbrain_reports::results::FaultRecord;
 
@@ -13,7 +12,7 @@ use crate::schedule_file;
 use crate::store::RunFolder;
 
 /// What a run has that may be varied.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Trial {
     /// How many nodes have a vote.
     pub(super) nodes: u16,
@@ -28,16 +27,12 @@ pub(super) struct Trial {
     /// What decides the rest.
     pub(super) seed: u64,
     /// How it was generated.
-    #[serde(skip)]
     pub(super) strategy: String,
     /// Whether it needs a low latency, so that other runs must yield the CPU to it.
-    #[serde(skip)]
     pub(super) is_urgent: bool,
     /// Whether its schedule already fits the time scale of the system.
-    #[serde(skip)]
     pub(super) is_paced: bool,
     /// The combinations that its schedule tests.
-    #[serde(skip)]
     pub(super) planned: Vec<Planned>,
 }
 

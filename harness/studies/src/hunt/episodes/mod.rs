@@ -87,7 +87,7 @@ pub(super) struct Episodes<'a> {
 }
 
 /// Which matching event to wait for. The first few are the steps of a protocol's phase, and later ones come after it.
-pub(super) fn count(event: EventKind, random: &mut Random) -> u64 {
+fn count(event: EventKind, random: &mut Random) -> u64 {
     let most = if event.is_message() {
         [6, 12, 12, 30]
     } else {

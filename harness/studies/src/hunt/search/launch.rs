@@ -59,9 +59,12 @@ impl Search<'_> {
             Some(trial) => (trial.clone(), trial),
             None if self.record.only_crash_points => return Ok(false),
             None => {
-                let mut trial =
-                    self.generator
-                        .next(&self.field, &mut self.corpus, times, share.as_millis() as u64);
+                let mut trial = self.generator.next(
+                    &self.field,
+                    &self.corpus.combinations,
+                    times,
+                    share.as_millis() as u64,
+                );
                 self.field.corruptions.apply(&mut trial.schedule);
                 let fitted = self.pacing.fit(&trial, share);
                 (trial, fitted)

@@ -95,7 +95,7 @@ pub(super) struct Search<'a> {
     memory: Option<PathBuf>,
     /// The first run in which a node of a bundled system crashed, with its strategy. It is the result unless a claim is violated.
     crashed: Option<(Stored, String, Instant)>,
-    /// Whether coverage guides the generation of runs.
+    /// Whether the hunt updates its corpus, and guides the simulator.
     is_guided: bool,
     generator: Generator,
     crash_points: CrashPoints,

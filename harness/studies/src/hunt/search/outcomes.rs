@@ -144,7 +144,7 @@ impl Search<'_> {
             self.field.compaction_steps = self.crash_points.compaction_steps();
         }
         if self.is_guided && !is_systematic {
-            self.corpus.learn(&trial, &coverage);
+            self.corpus.learn(&coverage);
             self.save_corpus();
         } else {
             for point in &coverage {
