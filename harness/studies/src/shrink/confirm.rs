@@ -1,7 +1,5 @@
 //! Whether what was taken fails often enough to be left, and giving it back where it does not.
 
-use std::time::Duration;
-
 use super::player::Stop;
 use super::rule::{self, Tally};
 use super::setup::Setup;
@@ -91,7 +89,8 @@ impl Trials {
             .player
             .arguments(&setup.as_result(), &bench.name)
             .map_err(Stop::Failed)?;
-        let (each, left) = (bench.player.estimate(setup), bench.player.left());
+        let (each, left) = (bench.player.estimate(&setup.as_result()), bench.player.left());
+        let further_repetitions = each.saturating_sub(bench.player.estimate(setup));
         bench.progress.trying(what, rule::FRESH_MAX, each, left);
         let (mut step, mut last) = (empty_step(what), None);
         // More repetitions must make it reliable, however seldom the original failed.
@@ -104,7 +103,7 @@ impl Trials {
             if let Some(stands) = rule::stands(wanted, step.tally) {
                 break Ok(stands);
             }
-            match self.once_with(setup, &arguments, Duration::ZERO, &mut step, &mut last) {
+            match self.once_with(setup, &arguments, further_repetitions, &mut step, &mut last) {
                 Ok(failed) => step.tally.count(failed),
                 Err(stop) => break Err(stop),
             }
@@ -129,6 +128,7 @@ impl Trials {
 pub(super) mod tests {
     use std::fs;
     use std::path::{Path, PathBuf};
+    use std::time::Duration;
 
     use tempfile::TempDir;
 
