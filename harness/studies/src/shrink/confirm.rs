@@ -110,6 +110,11 @@ impl Trials {
         };
         self.bench.discard(Some(&self.bug));
         let fresh = step.tally;
+        // The runs that chose the starting point must not be the only ones that its rate is reported from.
+        if matches!(stands, Ok(false)) && self.fresh.is_none() && *setup == self.standing.setup {
+            self.whole.failed += fresh.failed;
+            self.whole.of += fresh.of;
+        }
         if fresh.of > 0 {
             self.bench.progress.counted(&step, self.bench.player.runs());
             self.bench.steps.push(step);
