@@ -73,6 +73,9 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         times: 1,
         run: stored.path.clone(),
     });
+    // A repeated schedule with triggers is confirmed even if it has lost neither a fault nor an option.
+    let setup = &trials.best.setup;
+    let may_differ = !(setup.is_repeated() && setup.has_triggers()) || test.options != stored.test.options;
     Shrunk {
         splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
         from: stored.path.clone(),
@@ -96,7 +99,7 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         miss: rule::miss(trials.whole.rate(), trials.times),
         again: trials.fresh.unwrap_or(trials.whole),
         is_smaller: Some(
-            trials.fresh.is_some()
+            trials.fresh.is_some() && may_differ
                 || found.origin == Origin::Diagnosis
                 || test.schedule.once().events.len() < stored.test.schedule.once().events.len(),
         ),
