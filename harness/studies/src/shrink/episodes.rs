@@ -5,7 +5,7 @@
 use std::num::NonZeroU32;
 use std::ops::Range;
 
-use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_nemesis::schedule::{Schedule, ScheduledFault};
 
 use super::setup::Setup;
 use super::stored::Stored;
@@ -49,18 +49,26 @@ pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
     candidates
 }
 
+/// Whether a fault selects its nodes by those of an earlier one.
+fn refers_back(fault: &ScheduledFault) -> bool {
+    let selectors = fault.at.iter().flat_map(|at| [&at.on, &at.peer, &at.target]);
+    selectors
+        .flatten()
+        .any(|text| text.contains("previous") || text.contains("others"))
+}
+
 /// The positions of the faults in the `wanted` episodes, where 0 is the last that begins by `at_ms`.
 fn last_episodes(schedule: &Schedule, at_ms: u64, wanted: Range<usize>) -> Vec<usize> {
     let mut spans: Vec<_> = schedule
         .events
         .iter()
-        .map(|fault| (fault.start_ms, fault.stop_ms))
+        .map(|fault| (fault.start_ms, fault.stop_ms, refers_back(fault)))
         .collect();
     spans.sort_unstable();
     let mut episodes: Vec<(u64, u64)> = Vec::new();
-    for (start_ms, stop_ms) in spans {
+    for (start_ms, stop_ms, continues) in spans {
         match episodes.last_mut() {
-            Some((_, end_ms)) if start_ms < *end_ms + REST_MS => *end_ms = stop_ms.max(*end_ms),
+            Some((_, end_ms)) if continues || start_ms < *end_ms + REST_MS => *end_ms = stop_ms.max(*end_ms),
             _ if start_ms <= at_ms => episodes.push((start_ms, stop_ms)),
             _ => break,
         }
@@ -74,7 +82,7 @@ fn last_episodes(schedule: &Schedule, at_ms: u64, wanted: Range<usize>) -> Vec<u
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_nemesis::schedule::{FaultVariant, HoldVariant, ScheduledFault};
+    use splitbrain_nemesis::schedule::{EventKind, FaultVariant, HoldVariant, Trigger};
 
     use super::*;
 
@@ -88,12 +96,14 @@ mod tests {
             (2_450, 2_500),
         ];
         let hold = |(start, stop)| ScheduledFault::new(FaultVariant::Hold(HoldVariant::One), start, stop, 0);
-        let schedule = Schedule {
+        let mut schedule = Schedule {
             events: times.map(hold).into(),
             ..Schedule::default()
         };
         assert_eq!(last_episodes(&schedule, 560, 0..1), [1, 2, 3]);
         assert_eq!(last_episodes(&schedule, 560, 1..2), [0]);
         assert_eq!(last_episodes(&schedule, 250, 0..2), [0]);
+        schedule.events[4].at = Some(Box::new(Trigger::new(EventKind::Ack, "previous")));
+        assert_eq!(last_episodes(&schedule, 2_450, 0..1), [1, 2, 3, 4]);
     }
 }
