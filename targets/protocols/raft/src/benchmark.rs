@@ -30,6 +30,17 @@ pub(crate) enum BenchmarkMutant {
     LogResetBeforeSnapshot,
     /// Learners count toward the quorum that confirms a lease or a read (hashicorp/raft#308).
     LearnersConfirmReads,
+    /// A leader does not notice that a transfer of a snapshot has failed, and sends that follower only heartbeats from
+    /// then on (etcd-io/etcd#10225, dgraph-io/dgraph#2707).
+    SnapshotNotRetried,
+    /// A leader that has been removed commits its pending entries without a quorum (hashicorp/raft#79).
+    RemovedLeaderCommits,
+    /// A node retries its pending writes when the leader's snapshot replaces their entries, although the snapshot can
+    /// contain them (databendlabs/openraft#2095).
+    PurgedWritesRetried,
+    /// A leader resumes its term after a restart, although it can have lost entries that it has already replicated
+    /// (databendlabs/openraft#1385).
+    LeaderResumesTerm,
 }
 
 const MUTANTS: &[Planted<BenchmarkMutant>] = &[
@@ -80,6 +91,30 @@ const MUTANTS: &[Planted<BenchmarkMutant>] = &[
         name: "learners-confirm-reads",
         breaks: "only a majority of voters confirms leadership (thesis §4.2.1, §6.4)",
         anomaly: "stale read",
+    },
+    Planted {
+        mutant: BenchmarkMutant::SnapshotNotRetried,
+        name: "snapshot-not-retried",
+        breaks: "a leader retries a request until the follower responds (§5.5)",
+        anomaly: "a follower that never catches up",
+    },
+    Planted {
+        mutant: BenchmarkMutant::RemovedLeaderCommits,
+        name: "removed-leader-commits",
+        breaks: "a leader that is being removed needs a majority of the new configuration (§6)",
+        anomaly: "lost write",
+    },
+    Planted {
+        mutant: BenchmarkMutant::PurgedWritesRetried,
+        name: "purged-writes-retried",
+        breaks: "a command is applied at most once (§8)",
+        anomaly: "a write that takes effect twice",
+    },
+    Planted {
+        mutant: BenchmarkMutant::LeaderResumesTerm,
+        name: "leader-resumes-term",
+        breaks: "a node starts as a follower (§5.2, figure 4)",
+        anomaly: "divergent replicas, lost write",
     },
 ];
 

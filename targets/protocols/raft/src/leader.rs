@@ -249,10 +249,48 @@ impl Raft {
         }
     }
 
+    /// For a mutant: whether a follower that needs a snapshot gets only heartbeats. The snapshot is sent once, when the
+    /// follower is responding.
+    fn awaits_snapshot_response(&self, id: NodeId) -> bool {
+        let leader = self
+            .role
+            .leader_state()
+            .filter(|_| self.has(BenchmarkMutant::SnapshotNotRetried));
+        leader
+            .and_then(|leader| leader.progress.get(&id))
+            .is_some_and(|progress| {
+                let is_silent = self.now.micros_since(progress.acked_at) >= self.options.election_timeout_us;
+                match progress.mode {
+                    Mode::Snapshot { sent, .. } => sent || is_silent,
+                    _ => is_silent && progress.next_index <= self.log.base().index,
+                }
+            })
+    }
+
+    /// For a mutant: the heartbeat, if one is due, for a follower that needs a snapshot.
+    fn heartbeat_during_snapshot(&mut self, id: NodeId) -> Option<Message> {
+        let leader = self.role.leader_state_mut()?;
+        let progress = leader.progress.get_mut(&id)?;
+        let prev = match progress.mode {
+            Mode::Snapshot { last, .. } => last,
+            _ => self.log.base(),
+        };
+        std::mem::take(&mut progress.heartbeat_due).then_some(Message::AppendEntries {
+            term: self.term,
+            prev,
+            entries: Vec::new(),
+            commit_index: self.commit_index,
+            round: leader.round,
+        })
+    }
+
     /// The next message that the follower should get now, if any. Each call makes progress towards `None`: it
     /// fills the window, or marks the probe, the piece or the heartbeat as sent.
     fn next_message_for(&mut self, id: NodeId) -> Option<Message> {
         let (term, commit_index, base) = (self.term, self.commit_index, self.log.base());
+        if self.awaits_snapshot_response(id) {
+            return self.heartbeat_during_snapshot(id);
+        }
         let leader = self.role.leader_state_mut()?;
         let round = leader.round;
         let progress = leader.progress.get_mut(&id)?;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_consensus::NodeId;
 use splitbrain_consensus::quorum::Quorum;
 
+use crate::benchmark::BenchmarkMutant;
 use crate::message::{Entry, Index, Payload};
 use crate::{Mutant, Raft};
 
@@ -191,6 +192,9 @@ impl Raft {
             }
         } else if !current.is_voter(self.id) {
             // §6: a leader that is not in the new configuration steps down once that is committed.
+            if self.has(BenchmarkMutant::RemovedLeaderCommits) {
+                self.commit_index = self.log.last_index();
+            }
             self.become_follower(self.term, None);
         }
     }

@@ -91,6 +91,9 @@ impl Raft {
         raft.durable.restored(raft.log.last_index());
         raft.reader.local_floor = raft.log.last_index();
         raft.reset_election_timer();
+        if raft.has(BenchmarkMutant::LeaderResumesTerm) {
+            raft.resume_leadership();
+        }
         raft
     }
 

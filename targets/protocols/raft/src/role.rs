@@ -93,6 +93,17 @@ impl Raft {
         self.role = RoleState::Follower { leader };
     }
 
+    /// For a mutant: leads again without an election, if this node voted for itself in a term that has entries.
+    pub(crate) fn resume_leadership(&mut self) {
+        if self.voted_for == Some(self.id) && self.log.last().term == self.term {
+            self.role = RoleState::Candidate(Candidacy {
+                pre: false,
+                granted_by: BTreeSet::new(),
+            });
+            self.become_leader();
+        }
+    }
+
     /// Leads the term that it was elected in.
     pub(crate) fn become_leader(&mut self) {
         assert!(

@@ -4,7 +4,7 @@ use splitbrain_consensus::{Effect, NodeId, Version};
 
 use crate::benchmark::BenchmarkMutant;
 use crate::membership::{Membership, MembershipHistory};
-use crate::message::{AppendOutcome, Index, LogPosition, Message, Snapshot};
+use crate::message::{AppendOutcome, Index, LogPosition, Message, Payload, Snapshot};
 use crate::{Mutant, Raft};
 
 /// The entries that the planted bug leaves out of a snapshot, at most.
@@ -118,6 +118,9 @@ impl Raft {
             true => self.memberships.current().clone(),
             false => piece.membership,
         };
+        if self.has(BenchmarkMutant::PurgedWritesRetried) {
+            self.retry_writes_up_to(last.index);
+        }
         self.restore_snapshot(Snapshot {
             last,
             membership,
@@ -128,6 +131,21 @@ impl Raft {
             self.reset_log_without_snapshot(last);
         }
         self.answer_matched(from, last.index, round);
+    }
+
+    /// For a mutant: submits the unapplied writes of this node's clients again.
+    fn retry_writes_up_to(&mut self, last: Index) {
+        let purged = self
+            .log
+            .iter()
+            .filter(|entry| self.last_applied < entry.index && entry.index <= last);
+        let writes = purged.filter_map(|entry| match entry.payload {
+            Payload::Command { id, .. } if self.is_mine(id) => Some((id, entry.payload.clone())),
+            _ => None,
+        });
+        for (id, payload) in writes.collect::<Vec<_>>() {
+            self.submit(id, payload);
+        }
     }
 
     /// Starts from a snapshot, of this node's own or of the leader's.

@@ -21,6 +21,12 @@ pub(crate) enum BenchmarkMutant {
     /// A learner stores the leader's snapshot before the current epoch, and cannot start after a crash in between
     /// (ZOOKEEPER-2354).
     SnapBeforeEpoch,
+    /// A learner forgets at `NewLeader` which proposals of a `Diff` are outstanding, and crashes if one of them is
+    /// committed before `UpToDate` (ZOOKEEPER-4394).
+    CommitBeforeUpToDate,
+    /// A learner loads a snapshot when it arrives, and stores it at `NewLeader`. After an interruption in between, it
+    /// receives a `Diff` and never stores the snapshot (ZOOKEEPER-3642).
+    InterruptedSnapKept,
 }
 
 const MUTANTS: &[Planted<BenchmarkMutant>] = &[
@@ -47,6 +53,18 @@ const MUTANTS: &[Planted<BenchmarkMutant>] = &[
         name: "snap-before-epoch",
         breaks: "the current epoch and the history are persisted atomically (DSN paper, phase 2)",
         anomaly: "a server that never starts again",
+    },
+    Planted {
+        mutant: BenchmarkMutant::CommitBeforeUpToDate,
+        name: "commit-before-up-to-date",
+        breaks: "a leader continues to commit while a learner synchronizes (DSN paper, phase 3)",
+        anomaly: "a server that crashes when it rejoins",
+    },
+    Planted {
+        mutant: BenchmarkMutant::InterruptedSnapKept,
+        name: "interrupted-snap-kept",
+        breaks: "a learner reports only a history that is on stable storage (DSN paper, phase 1)",
+        anomaly: "divergent replicas, lost write",
     },
 ];
 

@@ -58,6 +58,8 @@ pub(crate) struct LearnerHandler {
     pub(crate) sent: u64,
     /// Everything up to here is durable in its log, which is this leader's.
     acked: Zxid,
+    /// Only with a mutant: the first proposal of its `Diff` that was not committed when it was sent.
+    pub(crate) outstanding: Option<Zxid>,
     told_commit: Zxid,
 }
 
@@ -134,6 +136,7 @@ impl Zab {
                 gets_proposals,
                 sent: 0,
                 acked: Zxid(0),
+                outstanding: None,
                 told_commit: Zxid(0),
             },
         );
@@ -434,6 +437,11 @@ impl HandlerStage {
 
 impl LearnerHandler {
     fn tell_commit(&mut self, zxid: Zxid) {
+        if self.stage != HandlerStage::UpToDate
+            && let Some(zxid) = self.outstanding.take_if(|first| *first <= zxid)
+        {
+            self.channel.send(Packet::Commit { zxid });
+        }
         if self.stage == HandlerStage::UpToDate && self.gets_proposals && self.told_commit < zxid {
             self.told_commit = zxid;
             self.channel.send(Packet::Commit { zxid });

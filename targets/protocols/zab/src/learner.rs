@@ -136,7 +136,13 @@ impl Zab {
             Packet::Proposal(txn) => self.on_proposal(txn),
             Packet::NewLeader { epoch } => self.on_new_leader(epoch),
             Packet::UpToDate { zxid } => self.on_up_to_date(zxid),
-            Packet::Commit { zxid } => self.commit(zxid),
+            Packet::Commit { zxid } => {
+                assert!(
+                    !self.has(BenchmarkMutant::CommitBeforeUpToDate) || self.serves(),
+                    "a commit matches no pending proposal; restart the server"
+                );
+                self.commit(zxid);
+            }
             Packet::Inform(txn) => {
                 let zxid = txn.zxid;
                 self.append(txn);
@@ -185,6 +191,15 @@ impl Zab {
             data: Vec::new(),
         });
         snapshot.data.extend_from_slice(piece);
+    }
+
+    /// For a mutant: keeps the snapshot of an interrupted synchronization, in memory only. A proposal after the
+    /// snapshot shows that it is complete.
+    pub(crate) fn load_incoming_snapshot(&mut self) {
+        let complete = self.incoming().filter(|incoming| !incoming.txns.is_empty());
+        if let Some(snapshot) = complete.and_then(|incoming| incoming.snapshot.take()) {
+            self.restore_snapshot(snapshot);
+        }
     }
 
     /// While it synchronizes, a part of the leader's history; later, a proposal to be logged.

@@ -3,6 +3,7 @@
 use splitbrain_consensus::{NodeId, Role};
 
 use crate::Zab;
+use crate::benchmark::BenchmarkMutant;
 use crate::channel::{Connection, Frame};
 use crate::election::Looking;
 use crate::leader::{Leading, Phase};
@@ -63,6 +64,9 @@ impl Zab {
 
     /// Leaves whatever it did, and looks for a leader in a new round of elections.
     pub(crate) fn look_for_leader(&mut self) {
+        if self.has(BenchmarkMutant::InterruptedSnapKept) {
+            self.load_incoming_snapshot();
+        }
         self.close_connections();
         self.refuse_open_requests();
         self.election_epoch += 1;

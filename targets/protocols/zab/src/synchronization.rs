@@ -4,6 +4,7 @@
 use splitbrain_consensus::NodeId;
 
 use crate::Zab;
+use crate::benchmark::BenchmarkMutant;
 use crate::leader::{HandlerStage, Phase};
 use crate::message::{Packet, Payload, Txn, Zxid};
 use crate::mutants::Mutant;
@@ -62,6 +63,14 @@ impl Zab {
         if let Some(omitted) = &self.omitted {
             history.retain(|txn| by_snap || !omitted.contains(&txn.zxid));
         }
+        let outstanding = (established && !by_snap && self.has(BenchmarkMutant::CommitBeforeUpToDate))
+            .then(|| {
+                history
+                    .iter()
+                    .map(|txn| txn.zxid)
+                    .find(|zxid| *zxid > self.committed)
+            })
+            .flatten();
         packets.extend(history.into_iter().map(Packet::Proposal));
         let epoch = self.current_epoch;
         packets.push(Packet::NewLeader { epoch });
@@ -75,6 +84,7 @@ impl Zab {
             .into_iter()
             .for_each(|packet| learner.channel.send(packet));
         learner.sent = sent;
+        learner.outstanding = outstanding;
         learner.stage = HandlerStage::HistorySent { last };
     }
 
