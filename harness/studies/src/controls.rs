@@ -26,8 +26,6 @@ const GROWING_QUEUE: Weights = Weights {
     write: 4,
     cas: 0,
 };
-/// More than a control writes. A transaction never reads a key again once that has been replaced.
-const OPS_PER_KEY: u64 = 100_000;
 
 /// How a test reacted to a control.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -115,9 +113,6 @@ fn execute(control: Option<Control>, test: &Test, options: &TestOptions, store: 
     let is_queue = |model: &Model| matches!(model.built_in(), Some(BuiltIn::Queue | BuiltIn::FifoQueue));
     let options = TestOptions {
         mix: model.filter(is_queue).map(|_| GROWING_QUEUE),
-        ops_per_key: model
-            .filter(|model| model.has_transactions())
-            .map(|_| OPS_PER_KEY),
         workload: Some(test.workload.clone()).filter(|_| !test.is_driverless()),
         time_limit: control.is_none().then_some(control::TIME_LIMIT),
         store: Some(store.to_owned()),

@@ -201,7 +201,7 @@ pub struct TestOptions {
         help_heading = "Load"
     )]
     pub keys: Option<usize>,
-    /// Replace each key after this many requests [default: 5000; transactions: 64 writes]
+    /// Replace each key after this many requests [default: 5000; transactions: 64 acknowledged writes]
     #[arg(
         long,
         value_name = "N",
@@ -608,7 +608,7 @@ mod tests {
         for told in [
             format!("{}; other workloads: {}]", mix.keys, others.keys),
             format!(
-                "{}; transactions: {} writes]",
+                "{}; transactions: {} acknowledged writes]",
                 mix.ops_per_key, others.ops_per_key
             ),
             format!(

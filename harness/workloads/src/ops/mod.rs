@@ -250,7 +250,7 @@ pub trait OpGenerator: Send {
     }
 
     /// Makes the generator periodically replace all of its keys at once, so that a long history consists of independent
-    /// parts.
+    /// parts. A run of real processes calls it first. Replacements may then depend on responses.
     fn divide_history(&mut self) {}
 
     /// Describes the acknowledged writes that no response has returned by the end of a run. A workload needs this if

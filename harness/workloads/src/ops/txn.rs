@@ -1,6 +1,8 @@
 //! Multi-key transactions in Elle's format. They write registers, or append to lists, whose reads reveal the order of
 //! all appends.
 
+use std::collections::HashMap;
+
 use serde_json::{Map, Value, json};
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::model::BuiltIn;
@@ -51,11 +53,17 @@ pub(super) struct Transactions {
     steps_max: u64,
     /// Whether each key is chosen twice as often as the next one, and registers may begin at 0, as Maelstrom allows.
     is_maelstrom: bool,
-    /// The keys in use, each with how often it was written.
+    /// Whether only acknowledged writes count toward the replacement of a key. Otherwise an outage replaces all keys, and no
+    /// transaction reads what it has lost. Maelstrom limits the requested writes, and a simulator replay draws them again.
+    counts_acknowledged: bool,
+    /// The keys in use, each with its number of writes.
     live: Vec<(u64, u64)>,
+    /// The position of each of those keys.
+    slots: HashMap<u64, usize>,
     next_key: u64,
     next_value: i64,
-    generated: u64,
+    /// The number of transactions that were acknowledged since all keys were replaced.
+    acknowledged: u64,
     /// The number of transactions after which all keys are replaced.
     part_txns: u64,
     /// Whether a transaction has read what another one wrote.
@@ -69,10 +77,12 @@ impl Transactions {
             write,
             steps_max: STEPS_MAX,
             is_maelstrom: false,
+            counts_acknowledged: false,
             live: (0..mix.keys as u64).map(|key| (key, 0)).collect(),
+            slots: (0..).zip(0..mix.keys).collect(),
             next_key: mix.keys as u64,
             next_value: 0,
-            generated: 0,
+            acknowledged: 0,
             part_txns: u64::MAX,
             has_read_back: false,
             mix: mix.clone(),
@@ -92,31 +102,54 @@ impl Transactions {
             true => self.random.below(u64::MAX).trailing_zeros() as usize % self.live.len(),
             false => self.random.below(self.live.len() as u64) as usize,
         };
-        let (key, writes) = &mut self.live[slot];
         let weights = self.mix.weights;
         let [read, all] = [weights.read, weights.read + weights.write].map(u64::from);
         if reader || self.random.below(all) < read {
-            return json!(["r", key, null]);
+            return json!(["r", self.live[slot].0, null]);
+        }
+        // A key is replaced only by a write, so that its last writes can still be read.
+        if self.live[slot].1 >= self.mix.ops_per_key {
+            self.replace(slot);
         }
         self.next_value += 1;
-        *writes += 1;
-        let step = json!([self.write, key, self.next_value]);
-        if *writes >= self.mix.ops_per_key {
-            self.live[slot] = (self.next_key, 0);
-            self.next_key += 1;
+        let step = json!([self.write, self.live[slot].0, self.next_value]);
+        if !self.counts_acknowledged {
+            self.live[slot].1 += 1;
+            if self.live[slot].1 >= self.mix.ops_per_key {
+                self.replace(slot);
+            }
         }
         step
+    }
+
+    fn replace(&mut self, slot: usize) {
+        self.slots.remove(&self.live[slot].0);
+        self.slots.insert(self.next_key, slot);
+        self.live[slot] = (self.next_key, 0);
+        self.next_key += 1;
+    }
+
+    fn count_writes(&mut self, steps: &Value) {
+        self.acknowledged += 1;
+        for step in steps.as_array().into_iter().flatten() {
+            let Some(&slot) = step[1].as_u64().and_then(|key| self.slots.get(&key)) else {
+                continue;
+            };
+            let writes = &mut self.live[slot].1;
+            *writes = match step[0] == "r" {
+                // A list also grows by writes that were not acknowledged.
+                true => (*writes).max(step[2].as_array().map_or(0, Vec::len) as u64),
+                false => *writes + 1,
+            };
+        }
     }
 }
 
 impl OpGenerator for Transactions {
     fn next(&mut self, _thread: Thread, reader: bool) -> Op {
-        self.generated += 1;
-        if self.generated.is_multiple_of(self.part_txns) {
-            for live in &mut self.live {
-                *live = (self.next_key, 0);
-                self.next_key += 1;
-            }
+        if self.acknowledged >= self.part_txns {
+            self.acknowledged = 0;
+            (0..self.live.len()).for_each(|slot| self.replace(slot));
         }
         let count = 1 + self.random.below(self.steps_max);
         let steps: Vec<Value> = (0..count).map(|_| self.step(reader)).collect();
@@ -166,11 +199,15 @@ impl OpGenerator for Transactions {
         let mut values = steps.as_array().into_iter().flatten().map(|step| &step[2]);
         self.has_read_back =
             self.has_read_back || values.any(|value| is_of_another(value) || is_of_another(&value[0]));
+        if self.counts_acknowledged {
+            self.count_writes(&steps);
+        }
         Ok(steps)
     }
 
     fn divide_history(&mut self) {
         if !self.is_maelstrom {
+            self.counts_acknowledged = true;
             let writes = self.mix.ops_per_key.saturating_mul(self.live.len() as u64);
             self.part_txns = writes.saturating_mul(PART_TXNS_PER_WRITE).max(PART_TXNS_MIN);
         }
@@ -196,6 +233,8 @@ impl OpGenerator for Transactions {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
@@ -213,15 +252,40 @@ mod tests {
         assert_eq!(read(Transactions::new(&mix, 1, "w")), 0);
     }
 
+    /// The keys of the next transactions, whose reads find nothing.
+    fn keys(txns: &mut Transactions, count: u64, are_acknowledged: bool) -> BTreeSet<u64> {
+        let mut keys = BTreeSet::new();
+        for _ in 0..count {
+            let op = txns.next(Thread(0), false);
+            keys.extend(
+                op.value
+                    .as_array()
+                    .unwrap()
+                    .iter()
+                    .map(|step| step[1].as_u64().unwrap()),
+            );
+            if are_acknowledged {
+                let response = json!({"type": "txn_ok", "txn": op.value});
+                txns.complete(Thread(0), &op, response.as_object().unwrap())
+                    .unwrap();
+            }
+        }
+        keys
+    }
+
     #[test]
     fn a_divided_history_replaces_all_keys_at_once() {
         let mut txns = Transactions::new(&crate::ops::mix(), 1, "append");
         txns.divide_history();
-        let mut keys = |count: u64| -> Vec<u64> {
-            let ops = (0..count).map(|_| txns.next(Thread(0), false));
-            let steps = ops.flat_map(|op| op.value.as_array().unwrap().clone());
-            steps.map(|step| step[1].as_u64().unwrap()).collect()
-        };
-        assert!(keys(PART_TXNS_MIN - 1).iter().max() < keys(PART_TXNS_MIN).iter().min());
+        assert!(keys(&mut txns, PART_TXNS_MIN, true).last() < keys(&mut txns, 100, true).first());
+    }
+
+    #[test]
+    fn the_keys_of_the_last_writes_outlast_an_outage() {
+        let mut txns = Transactions::new(&crate::ops::mix(), 1, "append");
+        txns.divide_history();
+        let before = keys(&mut txns, 100, true);
+        assert_eq!(keys(&mut txns, 2 * PART_TXNS_MIN, false), before);
+        assert!(keys(&mut txns, 1_000, true).len() > before.len());
     }
 }
