@@ -314,7 +314,11 @@ impl ClaimChecker for Streamed<'_> {
         match claim.verdict {
             ClaimVerdict::Valid => claim.strongest_model = Some(claim.claim.clone()),
             ClaimVerdict::Invalid if self.ops.model.has_transactions() => {
-                claim.strongest_model = self.strongest_held(modes, &limits.renewed());
+                let (held, is_complete) = self.strongest_held(modes, &limits.renewed());
+                claim.strongest_model = held;
+                claim
+                    .reason
+                    .extend((!is_complete).then_some(super::isolation::SEARCH_CUT_SHORT));
             }
             ClaimVerdict::Unknown if has_enough_reads && !self.out_of_memory().contains(modes) => {
                 advise_lower_rate(claim, self.ops.model);

@@ -302,7 +302,7 @@ fn compare(workload: &str, claims: &[&str], count: u64) -> Coverage {
                     streamed.model,
                     &isolation::limits(&limits),
                 );
-                assert_eq!(streamed.strongest_held(modes, &limits), strongest.0, "{case}");
+                assert_eq!(streamed.strongest_held(modes, &limits), strongest, "{case}");
             }
             coverage.invalid += u64::from(found.verdict == ClaimVerdict::Invalid);
             coverage.valid += u64::from(found.verdict == ClaimVerdict::Valid);

@@ -54,19 +54,27 @@ impl Streamed<'_> {
         Ok(worst.unwrap_or(Ok(Finding { allowed, ..held }))?)
     }
 
-    /// The strongest isolation levels that held in every part.
-    pub(super) fn strongest_held(&self, modes: &[usize], limits: &JudgeOptions) -> Option<String> {
-        let mut held: Vec<Level> = Level::all().collect();
+    /// The strongest isolation levels that held in every part, and whether all levels were decided.
+    pub(super) fn strongest_held(&self, modes: &[usize], limits: &JudgeOptions) -> (Option<String>, bool) {
+        let (mut held, mut undecided) = (Vec::from_iter(Level::all()), Vec::new());
         let visited = self.select(modes, limits).parts(&self.cuts, |part| {
-            let report = check_levels(calls(&part), &isolation::limits(limits)).ok();
-            held.retain(|level| {
-                report.as_ref().and_then(|report| report.standing(*level)) == Some(Standing::Held)
-            });
+            let report = check_levels(
+                calls(&part),
+                &isolation::limits_of_description(limits, calls(&part)),
+            )
+            .ok();
+            let standing = |level: &Level| report.as_ref().and_then(|report| report.standing(*level));
+            undecided.extend(held.iter().filter(|it| standing(it) == Some(Standing::Undecided)));
+            undecided.retain(|it| matches!(standing(it), Some(Standing::Held | Standing::Undecided)));
+            held.retain(|it| standing(it) == Some(Standing::Held));
             match held.is_empty() {
                 true => ControlFlow::Break(()),
                 false => ControlFlow::Continue(()),
             }
         });
-        visited.ok().and_then(|()| isolation::strongest(&held))
+        match visited {
+            Ok(()) => (isolation::strongest(&held), undecided.is_empty()),
+            Err(_) => (None, false),
+        }
     }
 }
