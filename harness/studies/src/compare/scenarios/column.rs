@@ -119,7 +119,8 @@ impl Column {
                 for Observation { cell, .. } in observations.iter().filter(|it| it.is_unexcused) {
                     run.verdict = RunVerdict::Violation;
                     run.reason = format!(
-                        "the stalled clock does not explain this {} read: {}",
+                        "the stalled clock does not explain this {} read: {}; the run itself checks only `legal`, so show it with \
+                         `splitbrain check RUN --consistency linearizable`",
                         cell.read_mode, cell.reason
                     );
                     let mut finding = Finding::new(
