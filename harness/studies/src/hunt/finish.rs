@@ -60,7 +60,11 @@ fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omi
         false => "Raise --budget, or use --workload",
     };
     let workloads = workloads.map(|names| format!("Workloads without a run: {}. {fix}.", names.join(", ")));
+    let followers = search.routes_requests().then(|| {
+        "The driver routes its requests, so a follower that was out of service only between two episodes was not detected.".to_owned()
+    });
     strategies
+        .chain(followers)
         .chain(late)
         .chain(workloads)
         .chain(values)

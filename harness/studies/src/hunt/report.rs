@@ -61,7 +61,7 @@ impl Covered {
             false => format!(" Not reached: {}.", unreached.join(", ")),
         };
         (*possible > 0).then(|| {
-            format!("Tested {tested} of {possible} combinations of a state and a fault{earlier}.{unreached}")
+            format!("Tested {tested} of {possible} combinations of a provoked state and a fault{earlier}.{unreached}")
         })
     }
 }

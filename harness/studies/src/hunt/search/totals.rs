@@ -48,6 +48,12 @@ impl Search<'_> {
         all
     }
 
+    /// Whether the acknowledgements of a cluster with followers do not show that those serve.
+    pub(in crate::hunt) fn routes_requests(&self) -> bool {
+        let properties = self.field.system.properties();
+        properties.has_leader && self.field.sizes[0] > 1 && properties.driver.routes_requests()
+    }
+
     /// The strategies that never had a turn.
     pub(in crate::hunt) fn without_turn(&self) -> Vec<&'static str> {
         match self.record.only_crash_points {
