@@ -197,6 +197,11 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
             "the strategy {name} needs reads by lease; set `lease = true` in a [[read-mode]]"
         )));
     }
+    if options.strategy.iter().any(|it| it == "crashes") && crashes::variants(&field).is_empty() {
+        return Err(Failure::Usage(
+            "the strategy crashes needs the fault kill or power; add one to --nemesis".to_owned(),
+        ));
+    }
     if options.crash_points && !field.has_kind(FaultKind::Power) {
         return Err(Failure::Usage(format!(
             "--crash-points needs the fault power; add it to --nemesis, or see why it is impossible with `splitbrain run {} --nemesis power`",
