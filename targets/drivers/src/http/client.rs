@@ -1,6 +1,7 @@
 //! Operations as the HTTP requests that a system file declares.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use serde_json::Value;
@@ -29,6 +30,14 @@ pub(super) struct DeclaredClient {
 
 /// The operations that change nothing.
 const READS: [&str; 3] = ["read", "set-read", "counter-read"];
+
+static REPEATED_UPDATES: AtomicU64 = AtomicU64::new(0);
+
+/// How many updates this process has sent again after a redirect.
+#[must_use]
+pub fn repeated_updates() -> u64 {
+    REPEATED_UPDATES.load(Ordering::Relaxed)
+}
 
 /// No failure is definite after a redirect: a server may redirect because it has forwarded the request and received no
 /// response.
@@ -103,6 +112,10 @@ impl DeclaredClient {
             variables.set(name, value);
         }
         let (response, was_redirected) = self.send(operation.request.render(&variables)?).await?;
+        REPEATED_UPDATES.fetch_add(
+            (was_redirected && !READS.contains(&key)).into(),
+            Ordering::Relaxed,
+        );
         let received = Received::new(response, variables);
         if operation.negative.holds_for_result(&received) {
             // A repeated cas or dequeue finds the state that its first execution left.

@@ -47,6 +47,8 @@ const WORKLOADS: [(&str, &[&str]); 7] = [
     ("unique-ids", &["generate"]),
 ];
 
+pub use self::client::repeated_updates;
+
 /// The driver for HTTP.
 #[derive(Debug)]
 pub struct Http(Option<Arc<Config>>);
