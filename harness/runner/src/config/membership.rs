@@ -6,7 +6,6 @@ use splitbrain_systems::{MembershipChanges, System};
 
 use super::test_file::Test;
 use crate::failure::{Result, contradiction};
-use crate::output;
 
 pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, observers: u16) -> Result<()> {
     let (spares, nodes, name) = (schedule.spares(), usize::from(voters + observers), system.name());
@@ -46,16 +45,11 @@ pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, obser
     Err(contradiction(problem))
 }
 
-/// Records which clients use the spare node, and prints a note if none does.
+/// Records which clients use the spare node.
 pub(super) fn place_clients(test: &mut Test) {
     if !test.has_idle_spare() || test.is_driverless() {
         return;
     }
     let places = test.placements();
-    if places.iter().all(|place| !test.is_spare(place.node)) {
-        output::note_once(
-            "note: no client reads from the spare node; that needs the workload register, and a --concurrency of three clients per node and read mode",
-        );
-    }
     test.threads = Test::name_threads(&places, &test.all_nodes(), &test.read_modes);
 }

@@ -46,6 +46,13 @@ impl Test {
         self.schedule.spares() > 0 && self.spec().is_some()
     }
 
+    /// Whether it has such a node, and clients, but none of them uses that node.
+    pub(crate) fn has_unread_spare(&self) -> bool {
+        self.has_idle_spare()
+            && !self.is_driverless()
+            && self.placements().iter().all(|it| !self.is_spare(it.node))
+    }
+
     /// Whether some clients wait for the spare node to join. Other workloads need every client for their final operations.
     pub(super) fn has_clients_at_spare(&self) -> bool {
         self.has_idle_spare() && self.ops().is_none()

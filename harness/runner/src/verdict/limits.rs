@@ -11,6 +11,12 @@ use crate::config::voids_trust_in_clocks;
 pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
     let mut limits = settings(test);
     limits.extend(skipped_read_modes(test));
+    if test.has_unread_spare() {
+        let detail = "no client reads from the spare node, so its data is unchecked";
+        let advice =
+            "use the workload register, with a --concurrency of three clients per node and read mode";
+        limits.push(Limit::of_configuration("spare", detail, Some(advice.to_owned())));
+    }
     if test.upgrade_to.is_some() && !test.nemesis.contains(&FaultKind::Upgrade) {
         let advice = Some("add the fault upgrade".to_owned());
         limits.push(Limit::of_run("upgrade", "--upgrade-to had no effect", advice));
