@@ -84,6 +84,13 @@ pub(crate) fn stall_limit(test: &Test) -> Option<Limit> {
     (stalls && test.skews_virtual_clocks()).then(|| Limit::of_configuration("stalled-sockets", detail, None))
 }
 
+/// The limit of a run in which virtual clocks drift.
+pub(crate) fn drift_limit(test: &Test) -> Option<Limit> {
+    let drifts = test.schedule.kinds().contains(&FaultKind::Drift) && test.skews_virtual_clocks();
+    let detail = "under drift, socket timeouts last up to 17% too long, and timers that read the CPU's time stamp counter do not drift";
+    drifts.then(|| Limit::of_configuration("drift", detail, None))
+}
+
 pub(crate) fn no_faketime() -> Failure {
     Failure::Host {
         problem: "clock faults for this system require libfaketime, which is not installed".to_owned(),
