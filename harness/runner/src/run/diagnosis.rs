@@ -162,7 +162,7 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
                 logs.join("nodes").display()
             ),
             None => format!(
-                "✓ Everything works. Next, inject faults:\n  splitbrain run {}{faults}\n",
+                "✓ All checks passed. Next, inject faults:\n  splitbrain run {}{faults}\n",
                 shlex::try_quote(&system).unwrap_or_default()
             ),
         });

@@ -61,7 +61,10 @@ impl Context {
         let first = members[0];
         Some(requests.list(first).await.and_then(
             |listed| match members.iter().all(|it| listed.contains(it)) {
-                true => Ok(format!("{first} lists {}", names(&listed))),
+                true => Ok(format!(
+                    "{first} lists {}; `add` and `remove` were not tried, so run with --nemesis membership",
+                    names(&listed)
+                )),
                 false => Err(format!(
                     "{first} lists only {}; `list` must print the name or IP address of every member",
                     names(&listed)
