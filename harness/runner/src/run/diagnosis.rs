@@ -54,7 +54,8 @@ pub fn workload_tests(options: &TestOptions, store: &Path) -> Result<Vec<Test>> 
                 .filter(|workload| !workload.is_unsafe && claims::can_judge(system, workload))
                 .collect();
             // The preflight check of registers waits for a cluster that is slow to serve.
-            usable.sort_by_key(|workload| workload.ops.is_some());
+            // All use one cluster, and `watch` cannot parse the deletes of `mvcc-watch`.
+            usable.sort_by_key(|workload| (workload.ops.is_some(), workload.name == "mvcc-watch"));
             usable.iter().map(|workload| workload.name).collect()
         }
     };
