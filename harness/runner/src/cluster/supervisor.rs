@@ -479,10 +479,11 @@ impl Supervisor<'_> {
                         continue;
                     }
                     if let Some(code) = status.code() {
-                        eprintln!(
-                            "splitbrain: `{}` was asked to stop; if that is its normal exit status, set `stop-status = {code}`",
+                        let hint = format!(
+                            "`{}` was asked to stop; if that is its normal exit status, set `stop-status = {code}`",
                             task.name
                         );
+                        orders::leave_hint(self.dir, &hint);
                     }
                     return Ok(Some(Some((task.name.clone(), status))));
                 }

@@ -24,7 +24,7 @@ use crate::cluster::{isolation, restarts};
 const ORDER: &str = "order.json";
 /// The generation that the data directory belongs to. It is missing for the first.
 const GENERATION: &str = "generation";
-/// The advice for a server that exited while it joined or left.
+/// The advice for a server that exited while it joined, left or was asked to stop.
 const HINT: &str = "hint";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,7 +71,13 @@ pub(super) fn generation(state: &Path) -> u32 {
     text.ok().and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
-/// The advice for a node whose server exited while it joined or left.
+/// Stores advice about an exit. In the node's log, it would be mistaken for the server's error.
+pub(in crate::cluster) fn leave_hint(state: &Path, hint: &str) {
+    // A failure to write it must not replace the server's status.
+    let _ = fs::write(state.join(HINT), hint);
+}
+
+/// That advice, if the node's server has exited.
 pub(crate) fn hint(node: NodeId) -> Option<String> {
     let hint = fs::read_to_string(state_dir(node).join(HINT)).ok()?;
     Some(format!("hint: {hint} ({node})"))
@@ -122,8 +128,7 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
                     let hint = format!(
                         "`{name}` was joining or leaving; if that is its normal exit status then, set `exit-status = {code}` in [membership]"
                     );
-                    // A failure to write it must not replace the server's status.
-                    let _ = fs::write(state.join(HINT), hint);
+                    leave_hint(state, &hint);
                 }
                 return Ok(exited);
             }
