@@ -69,7 +69,7 @@ pub(crate) fn was_read(files: &[(Node, CorruptedFile)]) -> Option<Condition> {
         let files = files.iter().filter(|(_, file)| file.variant == *variant);
         let names = list(files.clone()).filter(|_| files.clone().all(|(_, file)| !file.was_read))?;
         Some(format!(
-            "no node read a file that {variant} had corrupted: {names}"
+            "no node was seen to read a file that {variant} had corrupted: {names}"
         ))
     };
     let problems: Vec<String> = variants.iter().filter_map(problem).collect();

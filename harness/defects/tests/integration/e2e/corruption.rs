@@ -127,7 +127,7 @@ fn a_corruption_without_effect_is_named() {
         ("minority-rollback:state", "nothing to roll back"),
         (
             UNREAD,
-            "no node read a file that minority-bit-flip:unread had corrupted: `unread` on n1",
+            "no node was seen to read a file that minority-bit-flip:unread had corrupted: `unread` on n1",
         ),
     ] {
         assert_result(&run(variant, "n1", "exit 1"), RunVerdict::Unknown, cause);
