@@ -54,7 +54,7 @@ fn overload(unsent: u64, due: u64, cpu_wait: Option<f64>, lower: &str) -> Option
         evidence::is_too_slow(unsent, due).then(|| format!("{unsent} of {due} requests were never sent"));
     match (requests, cpu_wait.is_some_and(|share| share > CPU_WAIT_MAX)) {
         (requests, true) => Some(format!(
-            "warning: the host was overloaded{}, so latencies and availability are unreliable; lower {lower}, or stop other programs",
+            "warning: the clients waited for a CPU for most of the load{}, so latencies and availability are unreliable; lower {lower}, or stop other programs",
             requests.map_or_else(String::new, |requests| format!(" and {requests}"))
         )),
         (requests, false) => Some(format!(
@@ -194,7 +194,7 @@ mod tests {
         assert!(
             overload(0, 100, Some(0.9), "--rate")
                 .unwrap()
-                .contains("the host was overloaded, so")
+                .contains("waited for a CPU for most of the load, so")
         );
     }
 }
