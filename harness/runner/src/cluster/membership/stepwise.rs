@@ -30,6 +30,9 @@ const POLL: Duration = Duration::from_millis(5);
 /// The pause before a request is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
+/// Separates the error of a request from that of the list after it.
+const THEN: &str = "; then ";
+
 struct Reconfiguration {
     engine: Arc<Engine>,
     requests: Arc<Requests>,
@@ -280,9 +283,14 @@ impl Reconfiguration {
                 return true;
             }
         }
-        // A failed request explains more than the list that follows it.
+        // A request also fails if an earlier attempt has succeeded, so its error alone may not be the cause.
         let mut state = self.state();
-        state.obstacle = state.obstacle.take().or(obstacle);
+        state.obstacle = match (state.obstacle.take(), obstacle) {
+            (Some(earlier), Some(list)) if !earlier.contains(THEN) && earlier != list => {
+                Some(format!("{earlier}{THEN}{list}"))
+            }
+            (earlier, list) => earlier.or(list),
+        };
         false
     }
 }
