@@ -233,7 +233,9 @@ impl Report {
         for event in events {
             match event {
                 Event::Error(error) => self.errors.push(format!("harness error: {error}")),
-                Event::Warning { name, summary, run } if warnings.insert(name) => {
+                Event::Warning { name, summary, run }
+                    if warnings.insert(if name == "error" { summary } else { name }) =>
+                {
                     self.notes
                         .push(format!("{summary}; see {} of this campaign run", run.display()));
                 }
