@@ -20,6 +20,7 @@ use super::night::Night;
 use super::plan::{Header, Plan, sha256};
 use super::record::Record;
 use crate::failure::{Failure, Result};
+use crate::output;
 
 /// What SQLite keeps in the file's header, by which it is told from other databases: "SplB".
 const APPLICATION_ID: i64 = 0x5370_6c42;
@@ -151,7 +152,11 @@ impl Nights {
             transaction.pragma_update(None, "user_version", VERSION)?;
             transaction.commit()
         };
-        add(&mut self.connection).map_err(|error| failure(&name, &error))
+        add(&mut self.connection).map_err(|error| failure(&name, &error))?;
+        output::note(&format!(
+            "note: upgraded {name}; its earlier crashes have no signature, so each is reported as new once"
+        ));
+        Ok(())
     }
 
     fn check_version(&self) -> Result<()> {

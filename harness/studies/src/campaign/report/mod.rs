@@ -213,6 +213,10 @@ impl Report {
             });
         }
         self.bugs.sort_by_key(Entry::rank);
+        if self.bugs.iter().any(|bug| bug.is_present && !bug.is_news) {
+            let note = "another bug with the symptom and the faults of a known one is not reported as new";
+            self.notes.push(note.to_owned());
+        }
 
         for bug in ledger.bugs.iter().filter(|bug| !bug.is_open()) {
             let problem = bug
