@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use serde_json::json;
 use splitbrain_checker::history::VersionScope;
-use splitbrain_drivers::secrets::redact;
+use splitbrain_drivers::secrets::{known, redact};
 use splitbrain_drivers::transcript;
 use splitbrain_nemesis::sandbox::Entered;
 use tokio::runtime;
@@ -236,6 +236,9 @@ impl<'a> Stage<'a> {
             "version",
             Ok(version.unwrap_or_else(|| "not recorded; set `version-command`".to_owned())),
         ));
+        let secrets =
+            "erased from logs and data when a run ends, unless it is killed or a server has truncated them";
+        cluster.extend((!known().is_empty()).then(|| finding("secrets", Ok(secrets.to_owned()))));
         cluster.extend(
             crate::cluster::container::describe(&self.test)
                 .into_iter()
