@@ -108,8 +108,9 @@ pub(super) fn value(text: &str) -> (Option<serde_json::Result<Datum>>, usize) {
     }
 }
 
-/// Parses a text that consists of exactly one value.
-pub(super) fn json_value(text: &str) -> Option<Datum> {
+/// Parses a text that consists of exactly one JSON value.
+#[must_use]
+pub fn json_value(text: &str) -> Option<Datum> {
     match value(text) {
         (Some(Ok(value)), end) if end == text.len() => Some(value),
         _ => None,

@@ -38,6 +38,7 @@ use std::str::FromStr;
 
 pub use edn::edn_value;
 pub use export::{ExportError, KeyPart, Loss, each_key, export, export_calls};
+pub use json::json_value;
 pub use lines::{Entry, Stream};
 pub use plain_registers::read_registers;
 pub use registers::to_registers;

@@ -5,6 +5,7 @@
 //! cannot be explained. Of the operations in between, it keeps those without which that one would have another result.
 
 use serde_json::Value;
+use splitbrain_checker::codec::json_value;
 use splitbrain_checker::model::{Model as _, Stuck};
 
 use super::search::Search;
@@ -53,7 +54,7 @@ impl Search<'_> {
             let results: Vec<String> = self
                 .expected(end, stuck.culprit)
                 .iter()
-                .map(Value::to_string)
+                .map(in_history_notation)
                 .collect();
             reason += &match results.is_empty() {
                 true => format!(", in which `{}` is impossible", call.f),
@@ -169,4 +170,10 @@ impl Search<'_> {
         }
         (kept, last)
     }
+}
+
+/// A result as the operations of a counterexample show theirs.
+fn in_history_notation(result: &Value) -> String {
+    let text = result.to_string();
+    json_value(&text).map_or(text, |datum| datum.to_string())
 }
