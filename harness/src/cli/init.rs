@@ -37,10 +37,13 @@ pub(super) fn init(args: &InitArgs) -> Result<Exit> {
             let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
             output::paragraph(&names.join(", "), 2, output::width())
         };
+        // A system of the catalog takes precedence over the template of its driver.
+        let mut templates = STARTERS.to_vec();
+        templates.retain(|(name, _)| CATALOG.iter().all(|(system, _)| system != name));
         output::print(&format!(
             "Systems of the catalog:\n{}Templates:\n{}\n{EXAMPLES}\n",
             list(CATALOG),
-            list(STARTERS)
+            list(&templates)
         ));
         return Ok(Exit::Pass);
     };
