@@ -109,7 +109,7 @@ Reruns the test with fewer and shorter faults, less load, and fewer keys, read m
 configuration that reproduces the failure in confirmation runs is stored as NAME-shrunk, and its shrunk.json lists the \
 steps. Ctrl-C keeps the smallest configuration confirmed so far.
 
-Exit codes: 1 the failure reproduced (whether or not the run became smaller), 2 the run has no violation, 3 the failure \
+Exit codes: 1 the failure reproduced (whether or not the run became smaller), 2 the run has no finding, 3 the failure \
 did not reproduce, 4 harness or host failure, 130 and 143 interrupted while measuring the reproduction rate.";
 
 const BISECTING: &str = "\

@@ -77,7 +77,7 @@ pub struct HuntOptions {
     /// Set an option of the system. Repeat it or separate settings with commas; `,,` is a literal comma
     #[arg(long, value_name = "NAME=VALUE")]
     option: Vec<String>,
-    /// Total search time. Shrinking a failure may add up to half of it
+    /// Total search time. A failure is then shrunk for the rest of it, and at least half as long
     #[arg(
         long,
         visible_alias = "time-limit",
