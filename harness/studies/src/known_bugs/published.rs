@@ -274,8 +274,8 @@ pub const KNOWN_BUGS: &[KnownBug] = &[
         affected: "2025.01.20.14.49.07",
         unaffected: "2025.01.20.14.49.07",
         promise: "an acknowledged object exists until it is deleted",
-        breaks: "a client that disconnects during an overwrite destroys the previous object, because remote drives ignore \
-                 UndoWrite and delete its metadata instead of rolling back",
+        breaks: "a client that disconnects during an overwrite destroys the previous object, probably because remote drives \
+                 ignore UndoWrite and delete its metadata instead of rolling back",
         // No report is known, so this is the handler that drops the option.
         report: "https://github.com/minio/minio/blob/RELEASE.2025-01-20T14-49-07Z/cmd/storage-rest-server.go#L364",
         options: &[
