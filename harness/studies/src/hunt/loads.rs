@@ -28,6 +28,10 @@ const OUTAGE_MS_MAX: u64 = 20_000;
 const LATENCIES_PER_TIMEOUT: u64 = 10;
 const TIMEOUT_MIN_MS: u64 = 80;
 
+/// The greatest latency between nodes, and its greatest part of the failover time and of the op timeout.
+const LATENCY_MAX_MS: u64 = 20;
+const LATENCIES_PER_WAIT: u64 = 20;
+
 /// A type of load on registers. For other workloads, it only limits the rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Load {
@@ -164,6 +168,21 @@ impl Load {
         let timeout = self.op_timeout(field, times).filter(|_| workload.ops.is_none());
         flags.extend(timeout.map(|timeout| ("op-timeout".to_owned(), timeout.to_string())));
         flags
+    }
+
+    /// A latency between nodes for a run with this load. Without one, few messages are in flight at a fault, and a step that
+    /// takes several round trips seldom overlaps with other requests.
+    pub(super) fn latency(self, field: &Field, times: Times) -> Option<Span> {
+        let timeout_ms = usual_op_timeout(field.system).ok()?.as_millis();
+        let ms = LATENCY_MAX_MS.min(times.failover_ms.min(timeout_ms) / LATENCIES_PER_WAIT);
+        let ms = match self {
+            // Its clients must keep up with its rate.
+            Self::Flood => ms / 4,
+            // Each cas would find a newer value, and a run needs some that succeed.
+            Self::HotKeys => 0,
+            _ => ms,
+        };
+        (ms > 0 && field.sees_messages).then(|| Span::millis(ms))
     }
 
     /// A timeout below the usual one, if the system's measured times call for it. Requests to a node that is cut off block

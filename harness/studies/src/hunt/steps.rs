@@ -98,7 +98,9 @@ impl Steps {
             _ => random.choose(&[Load::Light, Load::Light, Load::HotKeys]),
         };
         let workload = field.registers_or_any(random);
-        let flags = load.episode_flags((field, times), workload, &schedule.kinds(), cluster.1, random);
+        let mut flags = load.episode_flags((field, times), workload, &schedule.kinds(), cluster.1, random);
+        let latency = load.latency(field, times).filter(|_| random.below(2) == 0);
+        flags.extend(latency.map(|it| ("latency".to_owned(), it.to_string())));
         Some(Trial {
             nodes: cluster.0,
             observers: cluster.1,
@@ -150,6 +152,31 @@ impl Steps {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn some_runs_have_a_latency_if_the_machine_can_delay_messages() {
+        let with_latency = |sees_messages| {
+            let field = Field {
+                sees_messages,
+                ..Field::unrestricted("raft")
+            };
+            let (mut steps, mut random) = (Steps::new(&field), Random::new(1, "steps"));
+            let trials = (0..20).filter_map(|_| {
+                steps.next(
+                    (&field, Times::FAST),
+                    Focus::ALL,
+                    &Counts::default(),
+                    1,
+                    &mut random,
+                )
+            });
+            trials
+                .filter(|it| it.load.iter().any(|(flag, _)| flag == "latency"))
+                .count()
+        };
+        assert!((1..20).contains(&with_latency(true)));
+        assert_eq!(with_latency(false), 0);
+    }
 
     #[test]
     fn some_runs_have_both_snapshots_and_membership_changes() {
