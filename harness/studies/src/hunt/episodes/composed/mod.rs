@@ -3,6 +3,7 @@
 mod probes;
 mod states;
 
+use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule, Trigger};
 
 use self::states::Provoked;
@@ -107,6 +108,11 @@ impl Episodes<'_> {
                 // The election in a probe could rescue a target that is unable to rejoin.
                 self.script.heal_at(out.pop(), at);
                 at = self.recovered();
+                if self.one_in(2) {
+                    // The probe then depends on what the node has stored, and not on its memory.
+                    let node = self.script.selector("previous", performer.unwrap_or(fault));
+                    self.restart(NodeSet::One, aimed(at.clone(), &node));
+                }
             }
             (Some(fault), at)
         };
