@@ -130,6 +130,7 @@ impl Steps {
             combination,
             first,
             disturbance,
+            probe,
         } in reached
         {
             self.counts.add_attempt(combination);
@@ -141,7 +142,7 @@ impl Steps {
                 !it.missed_trigger && (it.proven || it.kind != FaultKind::Membership.name())
             };
             let has_state = (first..disturbance).all(|id| record(id).is_some_and(is_planned));
-            if is_complete && has_state && has_effect && (first..=disturbance + 1).all(is_injected) {
+            if is_complete && has_state && has_effect && (first..=probe).all(is_injected) {
                 self.counts.add_test(combination);
                 known.add_test(combination);
             }
@@ -179,6 +180,16 @@ mod tests {
     }
 
     #[test]
+    fn the_restart_before_a_probe_is_not_part_of_it() {
+        let (field, mut random) = (Field::unrestricted("raft"), Random::new(1, "steps"));
+        let (mut steps, known) = (Steps::new(&field), Counts::default());
+        let trials =
+            (0..100).filter_map(|_| steps.next((&field, Times::FAST), Focus::ALL, &known, 1, &mut random));
+        let gaps = Vec::from_iter(trials.map(|it| it.planned[0].probe - it.planned[0].disturbance));
+        assert!(gaps.contains(&1) && gaps.contains(&2), "{gaps:?}");
+    }
+
+    #[test]
     fn some_runs_have_both_snapshots_and_membership_changes() {
         let (field, mut random) = (Field::unrestricted("raft"), Random::new(1, "steps"));
         let (mut steps, known) = (Steps::new(&field), Counts::default());
@@ -204,9 +215,7 @@ mod tests {
             )
             .unwrap();
         let Planned {
-            combination,
-            disturbance,
-            ..
+            combination, probe, ..
         } = trial.planned[0];
         let mut learn = |ids: std::ops::Range<usize>, missed_trigger, is_complete| {
             let record = |id| FaultRecord {
@@ -221,10 +230,10 @@ mod tests {
             (known.get(combination).attempts, known.get(combination).tests)
         };
         assert_eq!(learn(0..0, false, true), (0, 0));
-        assert_eq!(learn(0..disturbance + 1, false, true), (1, 0));
-        assert_eq!(learn(1..disturbance + 2, false, true), (1, 0));
-        assert_eq!(learn(0..disturbance + 2, true, true), (1, 0));
-        assert_eq!(learn(0..disturbance + 2, false, false), (1, 0));
-        assert_eq!(learn(0..disturbance + 2, false, true), (1, 1));
+        assert_eq!(learn(0..probe, false, true), (1, 0));
+        assert_eq!(learn(1..probe + 1, false, true), (1, 0));
+        assert_eq!(learn(0..probe + 1, true, true), (1, 0));
+        assert_eq!(learn(0..probe + 1, false, false), (1, 0));
+        assert_eq!(learn(0..probe + 1, false, true), (1, 1));
     }
 }

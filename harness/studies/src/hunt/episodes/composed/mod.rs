@@ -20,8 +20,10 @@ pub(in crate::hunt) struct Planned {
     pub(in crate::hunt) combination: Combination,
     /// The id of its first fault.
     pub(in crate::hunt) first: usize,
-    /// The id of the combination's fault. The probe begins with the next.
+    /// The id of the combination's fault.
     pub(in crate::hunt) disturbance: usize,
+    /// The id of the probe's first fault.
+    pub(in crate::hunt) probe: usize,
 }
 
 impl Episodes<'_> {
@@ -36,12 +38,8 @@ impl Episodes<'_> {
         let (mut planned, mut impossible) = (Vec::new(), 0);
         while planned.is_empty() || self.script.expected_ms() < load_ms {
             let (combination, before) = (next(self.random)?, self.script.clone());
-            if let Some(disturbance) = self.combination(combination) {
-                planned.push(Planned {
-                    combination,
-                    first: before.next_id(),
-                    disturbance,
-                });
+            if let Some(episode) = self.combination(combination) {
+                planned.push(episode);
                 self.script.end_episode();
                 impossible = 0;
             } else {
@@ -53,8 +51,8 @@ impl Episodes<'_> {
         Some((schedule, load_ms, planned))
     }
 
-    /// Returns the fault of the combination.
-    fn combination(&mut self, combination: Combination) -> Option<usize> {
+    fn combination(&mut self, combination: Combination) -> Option<Planned> {
+        let first = self.script.next_id();
         let variants = combination.variants(self.field, self.nodes);
         let variant = (!variants.is_empty()).then(|| self.random.choose(&variants))?;
         // If the uninvolved nodes are out, the target is the only node that the quorums before and after the probe share.
@@ -116,6 +114,7 @@ impl Episodes<'_> {
             }
             (Some(fault), at)
         };
+        let probe = self.script.next_id();
         match target.filter(|_| has_other_members && !self.one_in(3)) {
             Some(target) if self.kinds.contains(&FaultKind::Hold) => {
                 // The node that missed the change has the outdated membership, even if the fault was at its peer.
@@ -123,7 +122,12 @@ impl Episodes<'_> {
             }
             _ => self.probe(target, at, &out),
         }?;
-        Some(fault)
+        Some(Planned {
+            combination,
+            first,
+            disturbance: fault,
+            probe,
+        })
     }
 
     /// Removes one node at this event, and the others at once.
