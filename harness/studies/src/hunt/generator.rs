@@ -91,7 +91,6 @@ impl Generator {
         let mut trial = match strategy {
             Strategy::Episodes(shape) => self.episodes(shape, field, times, (load_ms, left_ms)),
             Strategy::Steps(focus) => self.steps(focus, (field, times), known, (load_ms, left_ms)),
-
             Strategy::Crashes => self.crashes(field, times, load_ms),
             Strategy::Contention => self.contention(field, load_ms),
             Strategy::Pairs => self.pairs(field, times, (load_ms, left_ms)),

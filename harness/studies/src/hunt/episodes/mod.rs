@@ -39,6 +39,8 @@ const AFTER_SYNC: EventKind = EventKind::After(FileOp::Fsync);
 const RESPONSE_MS: u64 = 15;
 /// Long enough for the traffic of the last step to end, and shorter than any election timeout.
 const SETTLE_MS: u64 = 70;
+/// How many episodes in a row may need faults that the run cannot have.
+const IMPOSSIBLE_MAX: u32 = 12;
 
 /// The types of episode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

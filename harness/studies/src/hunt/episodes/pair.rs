@@ -3,12 +3,12 @@
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{EventKind, FaultKind, Schedule, Trigger};
 
-use super::{Episodes, HOLD_INCOMING, HOLD_OUTGOING, ISOLATE, KILL, OUTAGES, PAUSE, SETTLE_MS, aimed, now};
+use super::{
+    Episodes, HOLD_INCOMING, HOLD_OUTGOING, IMPOSSIBLE_MAX, ISOLATE, KILL, OUTAGES, PAUSE, SETTLE_MS, aimed,
+    now,
+};
 use crate::hunt::pairs::{Interruption, Pair};
 use crate::workload::Random;
-
-/// How many pairs in a row may need faults that the run cannot have.
-const IMPOSSIBLE_MAX: u32 = 12;
 
 impl Episodes<'_> {
     /// As [`generate`](Self::generate), with an episode for each pair.

@@ -7,12 +7,9 @@ use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule, Trigger};
 
 use self::states::Provoked;
-use super::{Episodes, SETTLE_MS, aimed, now};
+use super::{Episodes, IMPOSSIBLE_MAX, SETTLE_MS, aimed, now};
 use crate::hunt::combinations::{Combination, Participant, State};
 use crate::workload::Random;
-
-/// How many combinations in a row may need faults that cannot overlap.
-const IMPOSSIBLE_MAX: u32 = 12;
 
 /// The place of an episode in its schedule.
 #[derive(Clone, Debug, PartialEq)]
