@@ -5,7 +5,7 @@ use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::FileOp;
-use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant, Trigger};
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Trigger};
 use splitbrain_reports::results::FaultRecord;
 use splitbrain_systems::{Clocks, MembershipChanges, System};
 
@@ -143,16 +143,9 @@ impl Field {
 
     /// Whether the system must tolerate this variant, and has it.
     pub(super) fn has_variant(&self, variant: FaultVariant) -> bool {
-        let FaultVariant::Action(name) = variant else {
-            return !variant.must_be_asked_for() || self.corruptions.contains(variant);
-        };
-        name == ANY_ACTION
-            || self
-                .system
-                .properties()
-                .actions
-                .iter()
-                .any(|action| action.name == name)
+        variant.kind() == FaultKind::Action
+            || !variant.must_be_asked_for()
+            || self.corruptions.contains(variant)
     }
 
     /// A few types of fault for one run, drawn by their weights.

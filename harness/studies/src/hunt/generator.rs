@@ -396,6 +396,11 @@ mod tests {
                 "{trial:?}"
             );
             assert!(field.sees_files || !schedule.needs(Facility::Disks), "{trial:?}");
+            let mut workloads = trial.load.iter().filter(|(flag, _)| flag == "workload");
+            assert!(
+                workloads.all(|(_, name)| field.workloads.iter().any(|it| it.name == name)),
+                "{trial:?}"
+            );
             trial.strategy
         };
         (0..turns).map(&mut check).collect()
