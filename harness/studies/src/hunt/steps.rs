@@ -136,7 +136,8 @@ impl Steps {
             self.counts.add_attempt(combination);
             known.add_attempt(combination);
             let is_injected = |id| record(id).is_some_and(|it| it.rejection.is_none());
-            let has_effect = record(disturbance).is_some_and(|it| it.proven && it.trigger.is_some());
+            let has_effect =
+                record(disturbance).is_some_and(|it| it.proven && it.trigger.is_some() && !it.missed_trigger);
             // The outages that provoke a state often hide each other, so only a membership change must be confirmed.
             let is_planned = |it: &FaultRecord| {
                 !it.missed_trigger && (it.proven || it.kind != FaultKind::Membership.name())

@@ -350,7 +350,10 @@ impl CrashPoints {
                 continue;
             }
             let point = &mut self.points[crash.point];
-            if is_complete && ids.clone().all(is_injected) {
+            let is_late = faults
+                .iter()
+                .any(|it| it.id as usize == ids.end - 1 && it.missed_trigger);
+            if is_complete && !is_late && ids.clone().all(is_injected) {
                 self.coincidences.remove(&crash.point);
                 *(if crash.of_all {
                     &mut point.all
@@ -433,16 +436,22 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_is_covered_only_by_a_complete_run() {
-        let field = Field::unrestricted("raft");
-        let times = Times::FAST;
-        let mut crashes = CrashPoints::new(&field, 1);
-        let survey = crashes.next(&field, (times, u64::MAX), true).unwrap();
-        crashes.learn(survey.seed, &[], &[event(None, 2, FileOp::Write, "wal", 1)], true);
-        for is_complete in [false, true] {
+    fn a_crash_is_covered_only_at_its_event_and_by_a_complete_run() {
+        let (field, times) = (Field::unrestricted("raft"), Times::FAST);
+        for (is_complete, missed_trigger) in [(false, false), (true, true), (true, false)] {
+            let mut crashes = CrashPoints::new(&field, 1);
+            let survey = crashes.next(&field, (times, u64::MAX), true).unwrap();
+            crashes.learn(survey.seed, &[], &[event(None, 2, FileOp::Write, "wal", 1)], true);
             let trial = crashes.next(&field, (times, u64::MAX), true).unwrap();
-            crashes.learn(trial.seed, &[fault(0), fault(1)], &[], is_complete);
-            assert_eq!([crashes.points[0].one, crashes.points[0].all], [is_complete; 2]);
+            let faults = [0, 1].map(|id| FaultRecord {
+                missed_trigger,
+                ..fault(id)
+            });
+            crashes.learn(trial.seed, &faults, &[], is_complete);
+            assert_eq!(
+                [crashes.points[0].one, crashes.points[0].all],
+                [is_complete && !missed_trigger; 2]
+            );
         }
     }
 
