@@ -231,11 +231,13 @@ impl CrashPoints {
                 faults.extend(self.crash(crash, field, now_ms, times));
                 self.running.push((seed, first..faults.len(), crash));
                 now_ms = faults.last()?.stop_ms + times.start_ms + 3 * DOWN_MS;
-                // Each crash in background work may wait for as long as a whole run.
+                // Each crash in background work may wait for as long as a whole run. So may the next, besides the run itself.
+                let is_long = |at: &Trigger| at.wait_ms() >= run_ms(times);
                 let long_waits = faults
                     .iter()
-                    .filter(|it| it.at.as_ref().is_some_and(|at| at.wait_ms() >= run_ms(times)));
-                if (long_waits.count() as u64 + 1) * run_ms(times) > left_ms.max(run_ms(times))
+                    .filter(|it| it.at.as_deref().is_some_and(is_long))
+                    .count() as u64;
+                if long_waits > 0 && (long_waits + 2) * run_ms(times) > left_ms
                     || faults.iter().filter(|fault| fault.until.is_some()).count() == SNAPSHOTS_PER_RUN
                 {
                     break;
@@ -466,7 +468,7 @@ mod tests {
             let trial = crashes.next(&field, (times, runs * run_ms(times)), true);
             trial.unwrap().schedule.events.len()
         };
-        assert_eq!([1, 3, 100].map(crashes_within), [1, 3, CRASHES_PER_RUN]);
+        assert_eq!([1, 3, 100].map(crashes_within), [1, 2, CRASHES_PER_RUN]);
     }
 
     #[test]
