@@ -71,7 +71,10 @@ impl Steps {
         };
         // Each episode leaves its traces in the logs and snapshots of the next, so their states vary.
         let fits = |it: &Combination| {
-            (floods || !it.state.needs_flood()) && (changes_members || !it.state.changes_members())
+            // A compaction fixes the options of the whole run, which would leave few runs with other values.
+            (floods || !it.state.needs_flood())
+                && (changes_members || !it.state.changes_members())
+                && (state == State::Compaction || it.state != State::Compaction)
         };
         let mixed = Vec::from_iter(included.iter().copied().filter(fits));
         let costly = mixed
