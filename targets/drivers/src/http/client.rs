@@ -56,11 +56,12 @@ impl DeclaredClient {
     }
 
     /// Returns the response, and whether it followed a redirect.
-    async fn send(&mut self, mut request: Request) -> Result<(Response, bool), Lost> {
+    async fn send(&mut self, mut request: Request, is_update: bool) -> Result<(Response, bool), Lost> {
         request.headers.extend(self.config.authorization.clone());
         let scheme = self.config.connector.tls().map_or("http", |_| "https");
         let mut client = &mut self.own;
         for redirects in 0..=REDIRECTS_MAX {
+            REPEATED_UPDATES.fetch_add((is_update && redirects == 1).into(), Ordering::Relaxed);
             let (response, mut addr) = match client.send(&request).await {
                 Err((code, text)) if redirects > 0 && (code.is_definite() || code == UNAUTHORIZED) => {
                     return Err(after_redirect(&text));
@@ -111,15 +112,14 @@ impl DeclaredClient {
         for (name, value) in values {
             variables.set(name, value);
         }
-        let (response, was_redirected) = self.send(operation.request.render(&variables)?).await?;
-        REPEATED_UPDATES.fetch_add(
-            (was_redirected && !READS.contains(&key)).into(),
-            Ordering::Relaxed,
-        );
+        let is_update = !READS.contains(&key);
+        let (response, was_redirected) = self
+            .send(operation.request.render(&variables)?, is_update)
+            .await?;
         let received = Received::new(response, variables);
         if operation.negative.holds_for_result(&received) {
             // A repeated cas or dequeue finds the state that its first execution left.
-            if was_redirected && !READS.contains(&key) {
+            if was_redirected && is_update {
                 return Err(after_redirect(&received.response.describe()));
             }
             return Ok(None);
