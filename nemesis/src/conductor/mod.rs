@@ -189,7 +189,7 @@ pub fn conduct_holding(
         wants_roles: false,
     };
     if schedule.triggers().any(Trigger::awaits_each) {
-        arena.network.events().collect_servers();
+        arena.network.events().collect_servers(arena.members());
     }
     let is_hold = |fault: &ScheduledFault| fault.variant.kind() == FaultKind::Hold;
     let needs_messages =

@@ -46,6 +46,8 @@ struct State {
     /// The nodes that acknowledged updates before the first fault, and whether they are still being collected.
     servers: BTreeSet<Node>,
     collects_servers: bool,
+    /// The members at that time.
+    first_members: Vec<Node>,
     has_abandoned_schedule: bool,
 }
 
@@ -93,6 +95,12 @@ impl State {
             .filter(|node| self.servers.contains(node))
             .count()
             .max(1) as u64
+    }
+
+    /// Whether a node may take the place of one that acknowledged updates. If all members did, a new one would hide their failure.
+    fn may_substitute(&self, nodes: &[Node]) -> bool {
+        let is_server = |node| self.servers.contains(node);
+        !self.first_members.iter().all(is_server) || !nodes.iter().any(is_server)
     }
 
     /// Counts an event if it matches the armed trigger. Returns whether it is the one that fires it.
@@ -181,7 +189,8 @@ impl Events {
     pub(crate) fn await_only(&self, members: &[Node]) {
         let mut state = self.state();
         if let Some(mut armed) = state.armed.take_if(|armed| armed.trigger.awaits_each()) {
-            armed.nodes.retain(|node| members.contains(node));
+            let is_new = |node: &Node| !state.first_members.contains(node) && !state.servers.contains(node);
+            armed.nodes.retain(|node| members.contains(node) || is_new(node));
             armed.acknowledged.retain(|node| armed.nodes.contains(node));
             armed.seen = armed.acknowledged.len() as u64;
             armed.trigger.count = Some(state.servers_among(&armed.nodes));
@@ -214,9 +223,12 @@ impl Events {
     }
 
     /// Records which nodes acknowledge updates until a fault is injected, unless that is known.
-    pub(crate) fn collect_servers(&self) {
+    pub(crate) fn collect_servers(&self, members: Vec<Node>) {
         let mut state = self.state();
         state.collects_servers = state.servers.is_empty();
+        if state.collects_servers {
+            state.first_members = members;
+        }
         self.0
             .awaits_ack
             .fetch_or(state.collects_servers, Ordering::Relaxed);
@@ -252,8 +264,13 @@ impl Events {
         if state.collects_servers {
             state.servers.insert(node);
         }
+        let is_awaited = state.servers.contains(&node)
+            || state
+                .armed
+                .as_ref()
+                .is_some_and(|it| state.may_substitute(&it.nodes));
         let each = state.armed.as_mut().filter(|armed| armed.trigger.awaits_each());
-        let is_new = each.is_none_or(|armed| armed.acknowledged.insert(node));
+        let is_new = each.is_none_or(|armed| is_awaited && armed.acknowledged.insert(node));
         if state.counts(EventKind::Ack, node, |_| is_new) {
             self.fire(&mut state, node, "after", "acknowledged an update".to_owned());
         }

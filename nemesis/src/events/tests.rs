@@ -111,7 +111,7 @@ fn only_new_and_complete_log_lines_count() {
 fn each_waits_for_as_many_nodes_as_served_before_the_first_fault() {
     let fires = |before: &[Node], after: &[Node]| {
         let events = Events::default();
-        events.collect_servers();
+        events.collect_servers(Node::range(3));
         before.iter().for_each(|node| events.acknowledged(*node));
         events.set_injecting(true);
         events.acknowledged(Node(3));
@@ -133,7 +133,7 @@ fn each_waits_for_as_many_nodes_as_served_before_the_first_fault() {
 fn each_does_not_wait_for_a_node_that_has_left() {
     let fires = |before_leaving: Node, after_leaving: Node| {
         let (events, all) = (Events::default(), Node::range(3));
-        events.collect_servers();
+        events.collect_servers(Node::range(3));
         all.iter().for_each(|node| events.acknowledged(*node));
         events.set_injecting(true);
         events.arm(&Trigger::ack_of_each("healthy"), all, Vec::new());
@@ -158,4 +158,21 @@ fn a_trigger_that_does_not_fire_reports_its_count() {
         .into_iter()
         .for_each(|node| events.acknowledged(node));
     assert_eq!(events.disarm(), Err(2));
+}
+
+#[test]
+fn each_waits_for_a_joining_node_but_does_not_take_it_for_an_old_one() {
+    let fires = |selected: &[Node], after: &[Node]| {
+        let events = Events::default();
+        events.collect_servers(Node::range(3));
+        Node::range(3).iter().for_each(|node| events.acknowledged(*node));
+        events.set_injecting(true);
+        events.arm(&Trigger::ack_of_each("any"), selected.to_vec(), Vec::new());
+        events.await_only(&[N1, N2]);
+        after.iter().for_each(|node| events.acknowledged(*node));
+        events.disarm().is_ok()
+    };
+    assert!(fires(&[Node(4)], &[Node(4)]));
+    assert!(!fires(&Node::range(4), &[N1, Node(4)]));
+    assert!(fires(&Node::range(4), &[N1, N2]));
 }
