@@ -4,12 +4,13 @@
 
 use std::time::Duration;
 
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::RunResults;
 
 use super::Stored;
 use crate::failure::Result;
 use crate::output;
-use crate::verdict::evidence::RECOVERED;
+use crate::verdict::evidence::{RECOVERED, SERVICE_RESUMED};
 
 /// How many runs are repeated at most. The rest of the machine is idle meanwhile.
 const REPEATS_MAX: u32 = 3;
@@ -39,11 +40,26 @@ pub(crate) fn repeat_if_stalled(first: Stored, repeat: impl FnOnce() -> Result<S
     }
 }
 
+/// Whether a system has worked. If it fails before that, it may only be misconfigured.
+pub(crate) fn has_worked(results: &RunResults) -> bool {
+    results.ops.ok > 0 || results.is_only_suite() && !results.faults.is_empty()
+}
+
 /// Whether a run ended without showing either that its cluster recovered, or that it never does.
 pub(crate) fn is_stalled(results: &RunResults) -> bool {
     let is_late = results.evidence.iter().any(|it| it.name == RECOVERED && !it.met);
-    let is_explained = results.interrupted || !results.assessment.findings.is_empty() || results.ops.ok == 0;
-    results.stalled_on_busy_host || is_late && !is_explained
+    // A system may refuse to serve once its files are corrupted.
+    let is_refusing = results
+        .assessment
+        .gaps
+        .iter()
+        .any(|it| it.name == SERVICE_RESUMED)
+        && results
+            .faults
+            .iter()
+            .all(|it| it.kind != FaultKind::CorruptFile.name());
+    let is_explained = results.interrupted || !results.assessment.findings.is_empty() || !has_worked(results);
+    results.stalled_on_busy_host || (is_late || is_refusing) && !is_explained
 }
 
 /// The run of a hunt that waits to be repeated, or is being repeated.

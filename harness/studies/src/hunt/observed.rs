@@ -7,7 +7,7 @@ use splitbrain_reports::assessment::{Assessment, Gap, Limit};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::record::Record;
-use crate::executor::stalls::is_stalled;
+use crate::executor::stalls::{has_worked, is_stalled};
 use crate::exit::Exit;
 use crate::output;
 use crate::verdict::evidence::{RECOVERED, SERVED_AT_THE_END};
@@ -21,11 +21,6 @@ pub(super) struct Observed {
     interrupted_runs: u64,
     /// The runs that abandoned their schedule, but then recovered.
     slow_recoveries: u64,
-}
-
-/// Whether a system has worked. If it fails before that, it may only be misconfigured.
-pub(super) fn has_worked(results: &RunResults) -> bool {
-    results.ops.ok > 0 || results.is_only_suite() && !results.faults.is_empty()
 }
 
 fn has_recovered(results: &RunResults) -> bool {
@@ -51,7 +46,7 @@ impl Observed {
         if is_stalled(results) {
             self.stalled
                 .insert(results.seed, (directory.to_owned(), results.reason.clone()));
-        } else if !results.interrupted && results.assessment.errors.is_empty() {
+        } else if has_worked(results) && !results.interrupted && results.assessment.errors.is_empty() {
             self.stalled.remove(&results.seed);
         }
     }
@@ -213,6 +208,15 @@ mod tests {
         assert_eq!(exit_after_unrecovered(run(2, true)), Exit::Unknown);
         assert_eq!(exit_after_unrecovered(run(1, false)), Exit::Unknown);
         assert_eq!(exit_after_unrecovered(run(1, true)), Exit::Pass);
+        let mut unserved = run(1, false);
+        unserved.ops.ok = 0;
+        assert_eq!(exit_after_unrecovered(unserved), Exit::Unknown);
+        let mut refusing = run(1, true);
+        refusing
+            .assessment
+            .gaps
+            .push(Gap::new(SERVED_AT_THE_END[1], String::new(), None));
+        assert_eq!(exit_after(&[refusing]).0, Exit::Unknown);
     }
 
     #[test]

@@ -40,8 +40,11 @@ const READ_BACK: &str = "writes-read-back";
 /// The conditions about the state of the cluster after the load.
 pub const AT_THE_END: [&str; 4] = [RECOVERED, FINAL_READS, READ_BACK, SUITE];
 
+/// The gap of a run in which a node still refused requests at the end.
+pub const SERVICE_RESUMED: &str = super::service::NAME;
+
 /// The gaps of a run whose clients were not served after its faults.
-pub const SERVED_AT_THE_END: &[&str] = &[service::AFTER_FAULTS, super::service::NAME];
+pub const SERVED_AT_THE_END: &[&str] = &[service::AFTER_FAULTS, SERVICE_RESUMED];
 
 /// The conditions that apply to the run.
 pub(crate) fn conditions(run: &Observed<'_>) -> Vec<Condition> {

@@ -10,10 +10,10 @@ use super::{REFUSED_MAX, Search, TRIED};
 use crate::executor::capacity::children_cpu_seconds;
 use crate::executor::child::last_lines;
 use crate::executor::retention::{prune, remove};
+use crate::executor::stalls::has_worked;
 use crate::executor::{Finished, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::hunt::observed::has_worked;
 
 use crate::hunt::record::{Failed, alike};
 use crate::hunt::seen::sights_of;
