@@ -3,7 +3,6 @@
 //! Each client has a process of its own. It is never killed after a timeout, because it may be slow to start: the client waits
 //! for the late response instead, and sends nothing until then.
 
-use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io;
 use std::path::PathBuf;
@@ -27,7 +26,7 @@ use crate::client::{MALFORMED, RESPONSE_BYTES_MAX};
 use crate::driver::{Connection, Driver, Endpoint, LateResponse, not_configured};
 use crate::json_lines::late::{LateLines, request_type};
 use crate::json_lines::{self, decode_response};
-use crate::settings::{External, Program, SettingError, Settings};
+use crate::settings::{Hosts, Program, SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
 
@@ -44,8 +43,8 @@ pub const COMMAND: ClientProgram = ClientProgram(None);
 struct Pool {
     /// The command for each node with clients.
     programs: Vec<(NodeId, Program)>,
-    /// The nodes of an existing cluster, and the prefix of the run there.
-    external: BTreeMap<NodeId, External>,
+    hosts: Hosts,
+    /// The prefix of the run on an existing cluster.
     key_prefix: String,
     log: PathBuf,
     /// Whether a `setup` timed out. It could still reset the data under the load, so the run must not begin.
@@ -56,6 +55,8 @@ struct Pool {
 
 struct Process {
     node: NodeId,
+    /// The node that it connects to, which `host` in `[client]` can change. Some programs read it only from `dest`.
+    server: NodeId,
     key_prefix: String,
     _child: Child,
     stdin: ChildStdin,
@@ -89,6 +90,10 @@ impl Pool {
             .iter()
             .find(|(id, _)| *id == node)
             .ok_or_else(not_configured)?;
+        // Several nodes of an existing cluster may share an address.
+        let own = self.hosts.get(node);
+        let mut candidates = std::iter::once(own).chain(&self.hosts.0);
+        let server = candidates.find(|host| host.ip == to.addr.ip()).unwrap_or(own);
         let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
         let mut child = program
             .command()
@@ -98,6 +103,7 @@ impl Pool {
             .spawn()?;
         let mut process = Process {
             node,
+            server: server.id,
             key_prefix: self.key_prefix.clone(),
             stdin: child.stdin.take().expect("it is piped"),
             stdout: child.stdout.take().expect("it is piped"),
@@ -111,17 +117,19 @@ impl Pool {
             timed_out: None,
         };
         let nodes: Vec<String> = self.programs.iter().map(|(id, _)| id.to_string()).collect();
-        let body = [
+        let mut body = vec![
             ("type", json!("init")),
             ("node_id", json!(node.to_string())),
             ("node_ids", json!(nodes)),
             ("port", json!(to.addr.port())),
         ];
-        let external = self.external.get(&node);
-        let external = external.map(|it| [("host", json!(it.host)), ("prefix", json!(self.key_prefix))]);
+        if let Some(external) = server.external() {
+            body.extend([("host", json!(external.host)), ("prefix", json!(self.key_prefix))]);
+        } else if server.id != node {
+            body.push(("host", json!(server.id.to_string())));
+        }
         let body = body
             .into_iter()
-            .chain(external.into_iter().flatten())
             .map(|(name, value)| (name.to_owned(), value))
             .collect();
         process.begin(client, RequestBody::Other { body, is_read: true });
@@ -153,7 +161,7 @@ impl Process {
         (self.last_msg_id, self.timed_out) = (self.last_msg_id + 1, None);
         let request = Request {
             src: client.into(),
-            dest: self.node.to_string().into(),
+            dest: self.server.to_string().into(),
             msg_id: self.last_msg_id,
             body,
         };
@@ -386,12 +394,7 @@ impl ClientProgram {
                 .map(|host| host.id)
                 .zip(programs)
                 .collect(),
-            external: settings
-                .hosts
-                .0
-                .iter()
-                .filter_map(|host| Some((host.id, host.external()?)))
-                .collect(),
+            hosts: settings.hosts.clone(),
             key_prefix: settings.hosts.key_prefix(),
             log: settings.logs.join(LOG),
             has_unfinished_set_up: AtomicBool::new(false),

@@ -1,6 +1,7 @@
 //! The outcome that drivers report for scripted responses, and that they never send a write twice.
 
 mod conformance;
+mod programs;
 mod tls;
 
 use std::net::SocketAddr;
@@ -63,6 +64,16 @@ fn host(addr: SocketAddr) -> Host {
     }
 }
 
+/// Two nodes on loopback, the first at `addr`.
+fn two_hosts(addr: SocketAddr) -> Hosts {
+    let second = Host {
+        id: NodeId(2),
+        ip: [127, 0, 0, 2].into(),
+        ..host(addr)
+    };
+    Hosts(vec![host(addr), second])
+}
+
 /// The driver for a `[client]` table, and its only node.
 fn configure(client: &Value, addr: SocketAddr) -> (Configured, Endpoint) {
     configure_host(client, &host(addr), addr.port(), Path::new("/"), None)
@@ -76,10 +87,22 @@ fn configure_host(
     logs: &Path,
     workload: Option<&[&str]>,
 ) -> (Configured, Endpoint) {
+    configure_cluster(client, &Hosts(vec![host.clone()]), port, logs, workload)
+}
+
+/// The same for the first node of a cluster. If it has several nodes, it has a leader.
+fn configure_cluster(
+    client: &Value,
+    hosts: &Hosts,
+    port: u16,
+    logs: &Path,
+    workload: Option<&[&str]>,
+) -> (Configured, Endpoint) {
+    let host = &hosts.0[0];
     let settings = Settings {
         table: Table::client(client.as_object().unwrap(), &host.variables),
-        hosts: &Hosts(vec![host.clone()]),
-        has_leader: false,
+        hosts,
+        has_leader: hosts.0.len() > 1,
         read_modes: &[],
         dir: Path::new(env!("CARGO_MANIFEST_DIR")),
         logs,
