@@ -147,7 +147,9 @@ impl Pool {
         match error.kind() {
             io::ErrorKind::Unsupported => error.to_string(),
             io::ErrorKind::InvalidData => {
-                format!("the client program sent {error}; it must write only responses to standard output")
+                format!(
+                    "the client program's output is invalid: {error}; it must write only responses to standard output"
+                )
             }
             _ => format!(
                 "the client program exited{last}; correct it or its `command`. Its standard error is in {LOG}"

@@ -132,10 +132,7 @@ def run_client(connect: Callable[[Node], Store]) -> None:
 
     `connect` gets the host name of the client's node. It is called again after any exception of unknown outcome.
     """
-    # Anything that the program or its libraries print goes to the log, not into the protocol.
-    responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0)
-    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
-    _serve_lines(connect, sys.stdin.buffer, responses.write)
+    _serve_lines(connect, sys.stdin.buffer, _reserve_output())
 
 
 def serve(store: Store | Callable[[Node], Store], host: str, port: int = 7000) -> None:
@@ -161,6 +158,13 @@ def serve(store: Store | Callable[[Node], Store], host: str, port: int = 7000) -
 
     with Server((host, port), Handler) as server:
         server.serve_forever()
+
+
+def _reserve_output() -> Callable[[bytes], object]:
+    """Returns the function that sends a response. Anything that is printed from now on goes to the log instead."""
+    responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0)
+    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
+    return responses.write
 
 
 def _serve_lines(connect: Callable[[Node], Store], lines: Iterable[bytes], send: Callable[[bytes], object]) -> None:

@@ -475,8 +475,10 @@ class Client(splitbrain.Store):
 def main() -> None:
     path, role = sys.argv[1:]
     if role == "client":
+        # The workload may print while it is imported.
+        send = splitbrain._reserve_output()
         workload = load(path)
-        splitbrain.run_client(lambda node: Client(workload.Client(node)))
+        splitbrain._serve_lines(lambda node: Client(workload.Client(node)), sys.stdin.buffer, send)
     else:
         try:
             serve_model(path)

@@ -4,9 +4,10 @@ use std::fs;
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
-use splitbrain_drivers::Driver as _;
+use splitbrain_drivers::wire::{Outcome, RequestBody};
+use splitbrain_drivers::{Call, Completion, Driver as _};
 
-use crate::{configure_cluster, two_hosts};
+use crate::{configure_cluster, configure_host, host, two_hosts};
 
 fn unused_addr() -> SocketAddr {
     ([127, 0, 0, 1], 7000).into()
@@ -14,7 +15,7 @@ fn unused_addr() -> SocketAddr {
 
 #[tokio::test]
 async fn a_program_is_directed_to_the_node_that_host_names() {
-    for (name, host) in [("n1", Value::Null), ("n2", json!("n2"))] {
+    for (name, expected) in [("n1", Value::Null), ("n2", json!("n2"))] {
         let client = json!({
             "driver": "command",
             "command": ["sh", "-c", r#"read -r line; echo "$line" >&2"#],
@@ -28,7 +29,52 @@ async fn a_program_is_directed_to_the_node_that_host_names() {
         let init = fs::read(logs.path().join("clients.log")).unwrap();
         let init: Value = serde_json::from_slice(&init).unwrap();
         assert_eq!(init["dest"], name);
-        assert_eq!(init["body"]["host"], host);
+        assert_eq!(init["body"]["host"], expected);
         assert_eq!(init["body"]["node_id"], "n1");
     }
+}
+
+/// Performs an update with the `Client` of a Python workload. Returns its completion and the client's log.
+async fn invoke(source: &str) -> (Completion, String) {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("workload.py");
+    fs::write(&file, source).unwrap();
+    let mut host = host(unused_addr());
+    host.env = vec![("PYTHONPATH".to_owned(), "../systems/starters".to_owned())];
+    let words = [
+        "python3",
+        "-B",
+        "../systems/starters/workload_host.py",
+        file.to_str().unwrap(),
+    ];
+    let (driver, at) = configure_host(
+        &json!({"driver": "command"}),
+        &host,
+        7000,
+        dir.path(),
+        Some(&words[..]),
+    );
+    let request = json!({"type": "invoke", "f": "put", "value": 1});
+    let call = Call {
+        body: RequestBody::Other {
+            body: request.as_object().unwrap().clone(),
+            is_read: false,
+        },
+        timeout: at.timeout,
+    };
+    let completion = driver.connect(at, "c1").await.unwrap().call(&call).await;
+    let log = fs::read_to_string(dir.path().join("clients.log")).unwrap();
+    (completion, log)
+}
+
+/// A workload whose `invoke` has this body.
+fn workload(body: &str) -> String {
+    format!("class Client:\n    def __init__(self, node): pass\n    def invoke(self, op): {body}\n")
+}
+
+#[tokio::test]
+#[ignore = "needs python3; run make test-systems"]
+async fn a_workload_may_print_while_it_is_imported() {
+    let (completion, log) = invoke(&format!("print('loading', flush=True)\n{}", workload("pass"))).await;
+    assert_eq!((completion.outcome, log.as_str()), (Outcome::Ok, "loading\n"));
 }
