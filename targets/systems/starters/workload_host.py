@@ -460,7 +460,7 @@ class Client(splitbrain.Store):
             result = self.client.invoke(PartialOp(request["f"], request["value"], UNKNOWN, None, *[UNAVAILABLE] * 5))
         except (NameError, UnavailableField) as error:
             raise splitbrain.ClientError(explain(error)) from error
-        except (AttributeError, TypeError, LookupError) as error:
+        except (AssertionError, AttributeError, TypeError, LookupError) as error:
             # A lost connection can cause these too. If the client is wrong, the message alone does not locate the mistake.
             print(explain(error), file=sys.stderr)
             raise

@@ -78,3 +78,14 @@ async fn a_workload_may_print_while_it_is_imported() {
     let (completion, log) = invoke(&format!("print('loading', flush=True)\n{}", workload("pass"))).await;
     assert_eq!((completion.outcome, log.as_str()), (Outcome::Ok, "loading\n"));
 }
+
+#[tokio::test]
+#[ignore = "needs python3; run make test-systems"]
+async fn a_failed_assertion_leaves_the_outcome_unknown_and_logs_its_location() {
+    let (completion, log) = invoke(&workload("assert op.value == 2")).await;
+    assert_eq!(
+        (completion.outcome, completion.is_unreadable),
+        (Outcome::Info, false)
+    );
+    assert!(log.contains("workload.py\", line 3, in invoke"), "{log}");
+}
