@@ -23,6 +23,8 @@ pub(crate) fn add(secret: &str) {
         .filter(|line| *line != secret && line.len() >= LINE_BYTES_MIN)
         .for_each(add);
     add_form(secret);
+    // Python's `repr`, which some exceptions apply to their arguments.
+    add_form(&secret.replace('\\', r"\\").replace('\'', r"\'"));
     // JSON logs escape it, and Go's encoder also escapes markup.
     let quoted = serde_json::Value::from(secret).to_string();
     let json = &quoted[1..quoted.len() - 1];
@@ -116,6 +118,12 @@ mod tests {
         let (head, tail) = (&secret[..20], &secret[10..]);
         assert_eq!(redact(&format!("{tail} and {head}…")), "[secret] and [secret]…");
         assert_eq!(redact("0123456789 is too common"), "0123456789 is too common");
+    }
+
+    #[test]
+    fn a_secret_is_masked_in_a_python_literal() {
+        add("o'c\"k");
+        assert_eq!(redact(r#"KeyError: 'o\'c"k'"#), "KeyError: '[secret]'");
     }
 
     #[test]

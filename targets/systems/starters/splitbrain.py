@@ -191,7 +191,7 @@ def _serve_lines(connect: Callable[[Node], Store], lines: Iterable[bytes], send:
         except Exception as error:  # noqa: BLE001 - any failure leaves the outcome unknown
             # A late response could still arrive on the store's connection.
             store = None
-            response = _error(UNKNOWN_OUTCOME, repr(error))
+            response = _error(UNKNOWN_OUTCOME, _describe(error))
         body = {"type": request["type"] + "_ok", "in_reply_to": request["msg_id"], "version": 0, **response}
         send(json.dumps({"src": message["dest"], "dest": message["src"], "body": body}).encode() + b"\n")
 
@@ -200,7 +200,7 @@ def _connect(connect: Callable[[Node], Store], node: Node) -> Store:
     try:
         store = connect(node)
     except Exception as error:
-        raise Rejected(f"cannot connect: {error!r}") from error
+        raise Rejected(f"cannot connect: {_describe(error)}") from error
     if node._ignores_prefix:
         raise Rejected("on an existing cluster, the client must read `node.prefix` when it connects, and begin its keys with it")
     return store
@@ -222,6 +222,11 @@ def _dispatch(store: Store, request: Message) -> Message:
         status = store.status()
         return {"role": status.role, "term": status.term, "committed": 0, "applied": 0, "last": 0}
     return store.other(request)
+
+
+def _describe(error: Exception) -> str:
+    """Unlike `repr`, it does not escape the message, which would keep a secret in it from being masked."""
+    return f"{type(error).__name__}: {error}".removesuffix(": ")
 
 
 def _error(code: int, text: str) -> Message:

@@ -89,3 +89,10 @@ async fn a_failed_assertion_leaves_the_outcome_unknown_and_logs_its_location() {
     );
     assert!(log.contains("workload.py\", line 3, in invoke"), "{log}");
 }
+
+#[tokio::test]
+#[ignore = "needs python3; run make test-systems"]
+async fn the_message_of_an_exception_is_not_escaped() {
+    let (completion, _) = invoke(&workload(r#"raise OSError('"it\'s"')"#)).await;
+    assert_eq!(completion.text, r#"OSError: "it's""#);
+}
