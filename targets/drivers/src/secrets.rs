@@ -17,28 +17,59 @@ const LINE_BYTES_MIN: usize = 8;
 const PART_BYTES_MIN: usize = 16;
 
 pub(crate) fn add(secret: &str) {
+    // The template of a request adds its secrets each time that it is rendered.
+    if is_known(secret) {
+        return;
+    }
     // Logs are processed line by line.
     let lines = secret.lines().map(str::trim);
     lines
         .filter(|line| *line != secret && line.len() >= LINE_BYTES_MIN)
         .for_each(add);
-    add_form(secret);
     // Python's `repr`, which some exceptions apply to their arguments.
     add_form(&secret.replace('\\', r"\\").replace('\'', r"\'"));
-    // JSON logs escape it, and Go's encoder also escapes markup.
-    let quoted = serde_json::Value::from(secret).to_string();
-    let json = &quoted[1..quoted.len() - 1];
-    add_form(json);
-    add_form(
-        &json
-            .replace('&', "\\u0026")
-            .replace('<', "\\u003c")
-            .replace('>', "\\u003e"),
-    );
+    for form in json_forms(secret) {
+        add_form(&form);
+    }
+    add_form(secret);
+}
+
+fn is_known(secret: &str) -> bool {
+    let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
+    known.iter().any(|known| known == secret)
+}
+
+/// The contents of the JSON strings that common encoders write. They differ in what they escape.
+fn json_forms(secret: &str) -> [String; 7] {
+    let minimal = json_escaped(secret, |_| false, false);
+    let python = json_escaped(secret, |c| !c.is_ascii(), false);
+    let go = json_escaped(secret, |c| "&<>".contains(c), false);
+    let gson = json_escaped(secret, |c| "&<>='".contains(c), false);
+    let dotnet = json_escaped(secret, |c| !c.is_ascii() || "&<>+'\"`".contains(c), true);
+    let (php, php_unicode) = (python.replace('/', r"\/"), minimal.replace('/', r"\/"));
+    [minimal, python, go, gson, dotnet, php, php_unicode]
+}
+
+/// Escapes what JSON requires, and writes the characters that `is_numeric` selects as `\uXXXX`.
+fn json_escaped(text: &str, is_numeric: fn(char) -> bool, is_uppercase: bool) -> String {
+    let mut parts = Vec::new();
+    for c in text.chars() {
+        if is_numeric(c) {
+            let mut units = [0_u16; 2];
+            parts.extend(c.encode_utf16(&mut units).iter().map(|unit| match is_uppercase {
+                true => format!(r"\u{unit:04X}"),
+                false => format!(r"\u{unit:04x}"),
+            }));
+        } else {
+            let quoted = serde_json::Value::from(c.to_string()).to_string();
+            parts.push(quoted[1..quoted.len() - 1].to_owned());
+        }
+    }
+    parts.concat()
 }
 
 fn add_form(secret: &str) {
-    if !secret.is_empty() && !known().iter().any(|known| known == secret) {
+    if !secret.is_empty() && !is_known(secret) {
         let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
         known.push(secret.to_owned());
         known.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
@@ -124,6 +155,21 @@ mod tests {
     fn a_secret_is_masked_in_a_python_literal() {
         add("o'c\"k");
         assert_eq!(redact(r#"KeyError: 'o\'c"k'"#), "KeyError: '[secret]'");
+    }
+
+    #[test]
+    fn a_secret_is_masked_as_common_json_encoders_write_it() {
+        add("é/<+𝄞=");
+        for form in [
+            r"\u00e9/<+\ud834\udd1e=",
+            r"\u00e9\/<+\ud834\udd1e=",
+            r"é\/<+𝄞=",
+            r"é/\u003c+𝄞=",
+            r"é/\u003c+𝄞\u003d",
+            r"\u00E9/\u003C\u002B\uD834\uDD1E=",
+        ] {
+            assert_eq!(redact(form), MASK, "{form}");
+        }
     }
 
     #[test]
