@@ -10,7 +10,7 @@ use serde_json::Value;
 use splitbrain_drivers::secrets::{known, redact};
 use splitbrain_reports::results::RunResults;
 
-use super::RunFolder;
+use super::{RunFolder, system_files};
 
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -20,6 +20,7 @@ pub(crate) fn erase(run: &RunFolder) -> io::Result<()> {
     if secrets.is_empty() {
         return Ok(());
     }
+    system_files::mask_stored(run)?;
     for entry in fs::read_dir(run.path())? {
         let path = entry?.path();
         if path.is_dir() || path.extension().is_some_and(|extension| extension == "log") {

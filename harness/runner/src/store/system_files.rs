@@ -2,9 +2,11 @@
 //! the time that a bug is reported.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use splitbrain_drivers::secrets::redact;
 use splitbrain_systems::SystemSpec;
 
 use super::RunFolder;
@@ -27,7 +29,7 @@ pub struct StoredFile {
     pub path: PathBuf,
     /// Its size in bytes.
     pub bytes: u64,
-    /// Its content, unless it is binary or exceeds a size limit.
+    /// Its content without secrets, unless it is binary or exceeds a size limit.
     pub text: Option<String>,
 }
 
@@ -38,6 +40,24 @@ pub(crate) fn store(test: &Test, run: &RunFolder) -> Result<()> {
     }
     let json = serde_json::to_vec_pretty(&collect(test)).expect("the paths come from UTF-8 text");
     RunFolder::write(&run.path().join(STORED), &json)
+}
+
+/// Masks the stored files again. A template may have read a secret after they were stored.
+pub(super) fn mask_stored(run: &RunFolder) -> io::Result<()> {
+    let Some(files) = stored(run) else {
+        return Ok(());
+    };
+    fs::write(
+        run.path().join(STORED),
+        serde_json::to_vec_pretty(&masked(files))?,
+    )
+}
+
+fn masked(mut files: Vec<StoredFile>) -> Vec<StoredFile> {
+    for text in files.iter_mut().filter_map(|file| file.text.as_mut()) {
+        *text = redact(text).into_owned();
+    }
+    files
 }
 
 /// The files as they were at the start of a run. Earlier versions did not store them.
@@ -77,7 +97,7 @@ pub fn collect(test: &Test) -> Vec<StoredFile> {
         }
         files.push(StoredFile { path, bytes, text });
     }
-    files
+    masked(files)
 }
 
 /// The files next to `path` that its text names, or imports as Python modules.
@@ -119,9 +139,31 @@ pub fn keep_system(test: &mut Test, folder: &Path) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_drivers::template::Variables;
+
     use super::*;
     use crate::config::configure;
     use crate::config::options::TestOptions;
+
+    #[test]
+    fn a_secret_is_masked_in_the_stored_files_even_if_it_is_read_later() {
+        // A test cannot set a variable, so it uses one that is always set.
+        let secret = std::env::var("PATH").unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let system = "name = 'mine'\ncommand = ['./node.sh']\nread-mode = [{ name = 'any' }]";
+        fs::write(dir.path().join("system.toml"), system).unwrap();
+        fs::write(dir.path().join("node.sh"), format!("login {secret}")).unwrap();
+        let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
+        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let run = RunFolder::create(&dir.path().join("store"), "mine", "now", 1, &[]).unwrap();
+        fs::write(run.nemesis(), "").unwrap();
+        store(&test, &run).unwrap();
+        Variables::default().render("{{ secret('PATH') }}").unwrap();
+        crate::store::secrets::erase(&run).unwrap();
+        for files in [stored(&run).unwrap(), collect(&test)] {
+            assert_eq!(files[0].text.as_deref(), Some("login [secret]"));
+        }
+    }
 
     #[test]
     fn the_files_that_a_system_names_are_collected_within_the_limits() {
