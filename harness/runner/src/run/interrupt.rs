@@ -4,6 +4,7 @@ use std::io;
 use std::process;
 use std::time::{Duration, Instant};
 
+use splitbrain_drivers::secrets;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
@@ -15,19 +16,22 @@ const DUPLICATES: Duration = Duration::from_secs(1);
 /// Listens for signals, within a runtime. The result changes to the exit code of the first signal. A later one ends the
 /// process immediately, which heals too, because the kernel removes every node, interface and rule with the sandbox.
 ///
+/// If there are secrets to erase, SIGHUP and SIGQUIT count as a first SIGTERM, unless they are ignored, as under nohup(1).
+///
 /// # Errors
 /// If the signal handlers cannot be installed.
 pub fn listen() -> io::Result<watch::Receiver<Option<Exit>>> {
     listen_in_run(false)
 }
 
-/// Like [`listen`]. If the end of the process `leaves_faults` in effect, SIGHUP and SIGQUIT count as a first
-/// SIGTERM, unless they are ignored, as under nohup(1), and only SIGINT ends the process before it has healed.
+/// Like [`listen`]. If the end of the process `leaves_faults` in effect, SIGHUP and SIGQUIT count even without
+/// secrets, and only SIGINT ends the process before it has healed.
 pub(super) fn listen_in_run(leaves_faults: bool) -> io::Result<watch::Receiver<Option<Exit>>> {
+    let needs_cleanup = leaves_faults || !secrets::known().is_empty();
     let status = || procfs::process::Process::myself()?.status();
     let unless_ignored = |kind: SignalKind| {
         let is_default = status().is_ok_and(|status| status.sigign & (1 << (kind.as_raw_value() - 1)) == 0);
-        (leaves_faults && is_default).then(|| signal(kind)).transpose()
+        (needs_cleanup && is_default).then(|| signal(kind)).transpose()
     };
     let mut hangup = unless_ignored(SignalKind::hangup())?;
     let mut quit = unless_ignored(SignalKind::quit())?;
@@ -53,6 +57,9 @@ pub(super) fn listen_in_run(leaves_faults: bool) -> io::Result<watch::Receiver<O
             crate::output::note(
                 "faults may still be in effect; heal them with `splitbrain heal RUN --allow-external`",
             );
+        }
+        if !secrets::known().is_empty() {
+            crate::output::note("the files of an interrupted run may still contain secrets; delete the run");
         }
         process::exit(exit.code().into());
     });

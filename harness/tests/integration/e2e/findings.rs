@@ -1,9 +1,12 @@
 //! Observations that must reach the user, although something else fails too.
 
+use std::process::{Command, Stdio};
+
+use nix::sys::signal::Signal;
 use splitbrain::assessment::FindingKind;
 use splitbrain::results::RunResults;
 
-use crate::support::{Workspace, assert_contains, finish};
+use crate::support::{Workspace, assert_contains, finish, signal, wait_until};
 
 /// A workspace with `system.toml`: one node of the bundled Raft, with a shell script as its second process.
 fn with_script(script: &str, keys: &str) -> Workspace {
@@ -44,6 +47,33 @@ fn the_identity_of_a_crash_contains_no_secret() {
     let anomaly = latest(&workspace).assessment.findings[0].anomaly.clone();
     assert_contains(&anomaly.unwrap(), &["panic: rejected [secret]"]);
     assert!(!(output + &workspace.read("store/latest/results.json")).contains("swordfish"));
+}
+
+#[test]
+fn a_hangup_erases_the_secrets() {
+    let workspace = with_script(
+        "echo $TOKEN; exec sleep 600",
+        r#"env.TOKEN = "{{ secret('TOKEN') }}""#,
+    );
+    // The tests may have inherited the signal as ignored.
+    let child = Command::new("env")
+        .args([
+            "--default-signal",
+            "TOKEN=swordfish-42",
+            env!("CARGO_BIN_EXE_splitbrain"),
+        ])
+        .args("run system.toml --rate 20 --time-limit 600s".split(' '))
+        .current_dir(&workspace.0)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let log = workspace.path("store/latest/nodes/n1/stdout.log");
+    let is_logged = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("swordfish"));
+    wait_until("the node prints the secret", is_logged);
+    signal(&child, Signal::SIGHUP);
+    finish(child, 143);
+    assert!(!is_logged());
 }
 
 #[test]
