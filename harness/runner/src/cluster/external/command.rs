@@ -41,6 +41,12 @@ pub(super) fn run(
     expected: &[i32],
 ) -> Result<i32, String> {
     let (line, began) = (line(task), Utc::now().readable());
+    if !dir.is_dir() {
+        return Err(format!(
+            "cannot run `{line}`: the system file's directory {} does not exist; restore it",
+            dir.display()
+        ));
+    }
     let (status, output) = execute(command, dir).map_err(|error| {
         format!("cannot run `{line}`: {error}; install the program, or correct the [[fault]]")
     })?;
@@ -88,4 +94,18 @@ fn execute(mut command: Command, dir: &Path) -> io::Result<(Option<ExitStatus>, 
     let mut bytes = Vec::new();
     output.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
     Ok((status, redact(&String::from_utf8_lossy(&bytes)).into_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_directory_is_not_reported_as_a_missing_program() {
+        let (task, logs) = (Task::default(), tempfile::tempdir().unwrap());
+        let run_in = |dir: &Path| run(&task, Command::new("true"), dir, logs.path(), &[0]);
+        assert_eq!(run_in(logs.path()), Ok(0));
+        let error = run_in(&logs.path().join("moved")).unwrap_err();
+        assert!(error.contains("moved does not exist"), "{error}");
+    }
 }
