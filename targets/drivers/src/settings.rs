@@ -118,6 +118,11 @@ impl Host {
     pub fn has_aliases(&self) -> bool {
         !self.variables.list(ALIASES).is_empty()
     }
+
+    fn has_alias(&self, name: &str) -> bool {
+        let aliases = self.variables.list(ALIASES);
+        aliases.iter().any(|alias| alias.eq_ignore_ascii_case(name))
+    }
 }
 
 /// All nodes of a cluster, in order. There is at least one.
@@ -148,11 +153,24 @@ impl Hosts {
     #[must_use]
     pub fn named(&self, name: &str) -> Option<&Host> {
         let is_named = |host: &&Host| host.id.to_string() == name || name.parse() == Ok(host.ip);
-        let has_alias = |host: &&Host| host.variables.list(ALIASES).iter().any(|alias| alias == name);
         self.0
             .iter()
             .find(is_named)
-            .or_else(|| self.0.iter().find(has_alias))
+            .or_else(|| self.0.iter().find(|host| host.has_alias(name)))
+    }
+
+    /// The node that a server means by this name. The hosts of an existing cluster may be named `n1`, `n2` and so on in
+    /// another order than their IDs, so an ID counts only for a node that the file lists by its address.
+    fn advertised(&self, name: &str) -> Option<&Host> {
+        if !self.is_external() {
+            return self.named(name);
+        }
+        let is_listed = |host: &&Host| host.has_alias(name) || name.parse() == Ok(host.ip);
+        let by_id = || {
+            self.named(name)
+                .filter(|host| host.has_alias(&host.ip.to_string()))
+        };
+        self.0.iter().find(is_listed).or_else(by_id)
     }
 
     /// Whether they are an existing cluster, which also holds other data.
@@ -172,7 +190,10 @@ impl Hosts {
     /// The node and the address that a server refers to as `HOST:PORT`. Outside the sandbox, the file must list both.
     pub(crate) fn resolve(&self, address: &str) -> io::Result<(NodeId, SocketAddr)> {
         let resolved = address.rsplit_once(':').and_then(|(name, port)| {
-            let addr = SocketAddr::new(self.named(name.trim_matches(['[', ']']))?.ip, port.parse().ok()?);
+            let addr = SocketAddr::new(
+                self.advertised(name.trim_matches(['[', ']']))?.ip,
+                port.parse().ok()?,
+            );
             let host = self.0.iter().find(|host| host.addr(addr.port()) == addr)?;
             Some((host.id, addr))
         });
@@ -444,5 +465,35 @@ impl Program {
         let mut command = tokio::process::Command::from(command);
         command.kill_on_drop(true);
         command
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_refers_to_an_existing_node_by_its_listed_name() {
+        let host = |(number, name): (u8, &str)| {
+            let mut host = Host {
+                id: NodeId(number.into()),
+                ip: [127, 0, 0, number].into(),
+                has_clients: true,
+                variables: Variables::default(),
+                env: Vec::new(),
+            };
+            host.set_external(name, 80, "run_");
+            host
+        };
+        let hosts = Hosts([(1, "n2"), (2, "Db"), (3, "127.0.0.3")].map(host).into());
+        for (address, node) in [
+            ("n2:80", Some(1)),
+            ("db:80", Some(2)),
+            ("127.0.0.2:80", Some(2)),
+            ("n3:80", Some(3)),
+            ("n1:80", None),
+        ] {
+            assert_eq!(hosts.resolve(address).ok().map(|(id, _)| id.0), node, "{address}");
+        }
     }
 }
