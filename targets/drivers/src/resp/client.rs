@@ -85,7 +85,7 @@ impl RespClient {
             _ => self.config.open(addr).await?,
         };
         // The directory may be out of date, and a replica would serve reads.
-        match Report::of(&mut link, &self.config.tag).await?.status().role {
+        match Report::of(&mut link, &self.config).await?.status().role {
             Role::Leader => Ok((node, link, Instant::now())),
             _ => Err(unavailable(format!("{node} is no longer the primary"))),
         }

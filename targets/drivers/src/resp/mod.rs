@@ -61,6 +61,8 @@ struct Config {
     /// The beginning of every key: the prefix of the run, and [`TAG`].
     tag: String,
     sentinel: Option<Sentinel>,
+    /// Whether only `INFO` distinguishes the primary from its replicas.
+    needs_roles: bool,
     /// How many replicas must acknowledge a write.
     wait: u16,
     padding: Padding,
@@ -167,12 +169,15 @@ impl Driver for Resp {
                 addrs,
             });
         }
+        let has = |key: &str| table.raw(key).is_some();
+        let has_own_routing = has("status") && (has("host") || has("connect-to") || has("sentinel"));
         Ok(Some(Box::new(Self(Some(Arc::new(Config {
             hosts: settings.hosts.clone(),
             connector: Connector::new(settings)?,
             account: Account::read(table)?,
             tag: settings.hosts.key_prefix() + TAG,
             sentinel,
+            needs_roles: settings.has_leader && settings.hosts.with_clients().count() > 1 && !has_own_routing,
             padding: Padding::read(settings)?,
             wait: table.number("wait")?.unwrap_or(0),
         }))))))
@@ -184,7 +189,7 @@ impl Driver for Resp {
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
         let config = self.config()?;
-        let report = async { Report::of(&mut config.open(of.addr).await?, &config.tag).await };
+        let report = async { Report::of(&mut config.open(of.addr).await?, config).await };
         Ok(within(of.timeout, report).await?.status())
     }
 

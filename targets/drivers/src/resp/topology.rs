@@ -21,11 +21,11 @@ pub(super) struct Report {
 }
 
 impl Report {
-    pub(super) async fn of(link: &mut Link, tag: &str) -> Result<Self, Lost> {
+    pub(super) async fn of(link: &mut Link, config: &Config) -> Result<Self, Lost> {
         let commands = [
             command(&[&"INFO", &"replication"]),
             command(&[&"INFO", &"cluster"]),
-            command(&[&"EXISTS", &tag]),
+            command(&[&"EXISTS", &config.tag]),
         ];
         let [replication, cluster, slot] =
             <[Frame; 3]>::try_from(link.exchange(&commands).await?).expect("each command has a response");
@@ -38,6 +38,13 @@ impl Report {
         let is_about_slot = |text: &str| text.starts_with("MOVED") || text.starts_with("CLUSTERDOWN");
         if !matches!(&slot, Frame::Error(text) if is_about_slot(text)) {
             accepted(slot.clone())?;
+        }
+        if let Frame::Error(error) = &replication
+            && error.starts_with("NOPERM")
+            && config.needs_roles
+        {
+            let advice = "the driver needs INFO to find the primary, so grant the account `+info`";
+            return Err((UNAUTHORIZED, format!("{error}; {advice}")));
         }
         Ok(Self {
             replication: text(replication),
@@ -119,7 +126,7 @@ impl Config {
         at: Endpoint,
     ) -> Result<(NodeId, SocketAddr), Lost> {
         let address = match &self.sentinel {
-            None => Report::of(directory, &self.tag).await?.primary()?,
+            None => Report::of(directory, self).await?.primary()?,
             Some(sentinel) => {
                 let request = command(&[&"SENTINEL", &"get-master-addr-by-name", &sentinel.master]);
                 match accepted(directory.ask(request).await?)? {
@@ -140,7 +147,7 @@ impl Config {
     pub(super) async fn check_formed(&self, at: Endpoint) -> Result<(), Lost> {
         let mut replicas = 0;
         for host in self.hosts.with_clients() {
-            let report = Report::of(&mut self.open(host.addr(at.addr.port())).await?, &self.tag).await?;
+            let report = Report::of(&mut self.open(host.addr(at.addr.port())).await?, self).await?;
             if report.status().role == Role::Candidate {
                 return Err(unavailable(format!("{} has no primary yet", host.id)));
             }

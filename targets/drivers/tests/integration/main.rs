@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use splitbrain_drivers::settings::{Host, Hosts, Settings, Table};
 use splitbrain_drivers::template::Variables;
 use splitbrain_drivers::wire::{Outcome, RequestBody};
-use splitbrain_drivers::{Call, Completion, Configured, DRIVERS, Driver, Endpoint, NodeId};
+use splitbrain_drivers::{Call, Completion, Configured, DRIVERS, Driver, Endpoint, NodeId, StatusError};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
@@ -270,4 +270,18 @@ async fn resp_writes_fail_only_if_they_were_rejected() {
             "{responses:?}"
         );
     }
+}
+
+#[tokio::test]
+async fn resp_needs_the_permission_for_info_only_with_several_nodes() {
+    let (addr, _) = serve(vec!["-NOPERM info\r\n-NOPERM info\r\n:0\r\n".to_owned(); 2]).await;
+    let client = json!({"driver": "resp"});
+    let (single, at) = configure(&client, addr);
+    assert!(single.status(at).await.is_ok());
+    let (several, at) = configure_cluster(&client, &two_hosts(addr), addr.port(), Path::new("/"), None);
+    let status = several.status(at).await;
+    assert!(
+        matches!(&status, Err(StatusError::Rejected(text)) if text.contains("NOPERM") && text.contains("+info")),
+        "{status:?}"
+    );
 }
