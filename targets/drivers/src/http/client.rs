@@ -124,17 +124,26 @@ impl DeclaredClient {
             }
             return Ok(None);
         }
+        let meets_ok = operation.ok.as_ref().map(|ok| ok.holds_for_result(&received));
         if operation.definite.holds(&received) {
-            let text = received.response.describe();
+            let mut text = received.response.describe();
+            // Either condition may be meant as an exception to the other.
+            if meets_ok == Some(true) {
+                let advice = format!("it meets both `ok` and `definite` of `{key}`; make them exclusive");
+                return Err((ErrorCode::CRASH, format!("{text} ({advice})")));
+            }
+            if received.response.is_success() {
+                text += " (if this is not an error, correct `definite`, which matches it)";
+            }
             return Err(if was_redirected {
                 after_redirect(&text)
             } else {
                 (ErrorCode::ABORT, text)
             });
         }
-        match &operation.ok {
+        match meets_ok {
             None if received.response.is_success() && !received.looks_like_error() => Ok(Some(received)),
-            Some(ok) if ok.holds_for_result(&received) => Ok(Some(received)),
+            Some(true) => Ok(Some(received)),
             _ if received.response.is_success() => Err((
                 ErrorCode::CRASH,
                 format!(

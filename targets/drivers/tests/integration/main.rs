@@ -197,6 +197,27 @@ async fn only_declared_http_errors_are_definite() {
 }
 
 #[tokio::test]
+async fn an_http_response_that_meets_ok_and_definite_is_indeterminate() {
+    let client = json!({
+        "driver": "http",
+        "definite": ["status >= 400", "body == 'busy'"],
+        "read": {"get": "/{{ key }}"},
+        "write": {"put": "/{{ key }}/{{ value }}", "ok": [200, 409]},
+    });
+    for (response, outcome, text) in [
+        ("200", Outcome::Ok, ""),
+        ("400", Outcome::Fail, "HTTP 400"),
+        ("409", Outcome::Info, "both `ok` and `definite`"),
+        ("200 busy", Outcome::Info, "both `ok` and `definite`"),
+        ("202 busy", Outcome::Fail, "correct `definite`"),
+    ] {
+        let (completion, _) = call(&client, WRITE, http(&[response])).await;
+        assert_eq!(completion.outcome, outcome, "{response}");
+        assert!(completion.text.contains(text), "{completion:?}");
+    }
+}
+
+#[tokio::test]
 async fn an_impossible_length_of_a_zookeeper_frame_is_malformed() {
     let (completion, _) = call(&json!({"driver": "zookeeper"}), READ, vec!["zzzz".to_owned()]).await;
     assert!(completion.is_unreadable, "{completion:?}");
