@@ -169,7 +169,7 @@ impl DeclaredClient {
             return Ok(None);
         };
         match self.config.operations[key].value.select(received) {
-            Some(Value::Null) => Ok(None),
+            Some(value) if value.is_null() || value == "null" => Ok(None),
             value => (value.as_ref().and_then(as_integer).map(Some))
                 .ok_or_else(|| self.misfit(key, received, "an integer")),
         }
@@ -178,9 +178,14 @@ impl DeclaredClient {
     fn list(&self, key: &str, received: &Received) -> Result<Vec<i64>, Lost> {
         let value = match self.config.operations[key].value.select(received) {
             Some(Value::String(text)) => serde_json::from_str(&text).ok(),
+            // The variable `json` is also null if the body is not JSON.
+            Some(Value::Null) if serde_json::from_str::<Value>(&received.response.body).is_err() => None,
             value => value,
         };
-        let list = value.and_then(|value| value.as_array()?.iter().map(as_integer).collect());
+        let list = value.and_then(|value| match value {
+            Value::Null => Some(Vec::new()),
+            value => value.as_array()?.iter().map(as_integer).collect(),
+        });
         list.ok_or_else(|| self.misfit(key, received, "a list of integers"))
     }
 }

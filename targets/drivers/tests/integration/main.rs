@@ -218,6 +218,37 @@ async fn an_http_response_that_meets_ok_and_definite_is_indeterminate() {
 }
 
 #[tokio::test]
+async fn null_in_an_http_response_means_no_value() {
+    let request = json!({"type": "read", "workload": "set"});
+    let read_set = RequestBody::Other {
+        body: request.as_object().unwrap().clone(),
+        is_read: true,
+    };
+    for (selector, response, is_null) in [
+        ("body", "200 null", true),
+        ("json", "200 null", true),
+        ("/v", "200 {\"v\": null}", true),
+        ("/v", "200 {}", false),
+        ("body", "200 nil", false),
+    ] {
+        let client = json!({
+            "driver": "http",
+            "read": {"get": "/{{ key }}", "value": selector},
+            "set-read": {"get": "/", "value": selector},
+            "set-add": {"put": "/{{ value }}"},
+        });
+        for body in [READ, read_set.clone()] {
+            let (completion, _) = call(&client, body, http(&[response])).await;
+            assert_eq!(
+                (completion.outcome == Outcome::Ok, completion.is_unreadable),
+                (is_null, !is_null),
+                "{response}: {completion:?}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
 async fn an_impossible_length_of_a_zookeeper_frame_is_malformed() {
     let (completion, _) = call(&json!({"driver": "zookeeper"}), READ, vec!["zzzz".to_owned()]).await;
     assert!(completion.is_unreadable, "{completion:?}");
