@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Bytes;
 use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::{CONTENT_LENGTH, HOST};
+use hyper::header::{CONTENT_LENGTH, HOST, TRANSFER_ENCODING};
 use hyper::{HeaderMap, Method};
 use hyper_util::rt::TokioIo;
 
@@ -85,6 +85,16 @@ impl Response {
 
     pub(crate) fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
+    }
+
+    /// Whether the body is empty or incomplete JSON, and only the end of the connection delimited it. That cannot be
+    /// distinguished from a server that was killed while it responded (RFC 9112, section 6.3).
+    pub(crate) fn may_be_truncated(&self) -> bool {
+        let has_length = self.status == 204
+            || self.headers.contains_key(CONTENT_LENGTH)
+            || self.headers.contains_key(TRANSFER_ENCODING);
+        !has_length
+            && serde_json::from_str::<serde_json::Value>(&self.body).is_err_and(|error| error.is_eof())
     }
 
     /// The status and the beginning of the body.

@@ -45,6 +45,17 @@ fn after_redirect(text: &str) -> Lost {
     (ErrorCode::CRASH, format!("after a redirect: {text}"))
 }
 
+/// The error for a response that lacks a part. It is a finding, unless a lost connection explains it.
+fn undecodable(response: &Response, text: String) -> Lost {
+    match response.may_be_truncated() {
+        true => (
+            ErrorCode::CRASH,
+            format!("the response has no length, and may be truncated: {text}"),
+        ),
+        false => malformed(text),
+    }
+}
+
 impl DeclaredClient {
     pub(super) fn new(config: Arc<Config>, at: Endpoint) -> Self {
         Self {
@@ -156,11 +167,14 @@ impl DeclaredClient {
     }
 
     fn misfit(&self, key: &str, received: &Received, expected: &str) -> Lost {
-        malformed(format!(
-            "`{}` does not select {expected} from {}; correct `value`, `missing` or `ok` of `{key}` in [client]",
-            self.config.operations[key].value.0,
-            received.response.describe()
-        ))
+        undecodable(
+            &received.response,
+            format!(
+                "`{}` does not select {expected} from {}; correct `value`, `missing` or `ok` of `{key}` in [client]",
+                self.config.operations[key].value.0,
+                received.response.describe()
+            ),
+        )
     }
 
     /// The integer in a response, or `None` if there is no value.
@@ -227,11 +241,14 @@ impl Client for DeclaredClient {
                 .select(&received)
                 .filter(|version| !version.is_null())
                 .ok_or_else(|| {
-                    malformed(format!(
-                        "`{}` selects nothing from {}; correct `version` of `read` in [client]",
-                        selector.0,
-                        received.response.describe()
-                    ))
+                    undecodable(
+                        &received.response,
+                        format!(
+                            "`{}` selects nothing from {}; correct `version` of `read` in [client]",
+                            selector.0,
+                            received.response.describe()
+                        ),
+                    )
                 })?;
             values.push(("version", version));
         }

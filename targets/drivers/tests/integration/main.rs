@@ -47,6 +47,10 @@ async fn serve(responses: Vec<String>) -> (SocketAddr, Arc<Mutex<Vec<String>>>) 
                     };
                     let Some(response) = response else { break };
                     stream.write_all(response.as_bytes()).await.unwrap();
+                    // Its body ends with the connection.
+                    if response.starts_with("HTTP/1.0") {
+                        break;
+                    }
                 }
             });
         }
@@ -245,6 +249,29 @@ async fn null_in_an_http_response_means_no_value() {
                 "{response}: {completion:?}"
             );
         }
+    }
+}
+
+#[tokio::test]
+async fn an_http_body_that_may_be_truncated_is_not_a_finding() {
+    let client = json!({
+        "driver": "http",
+        "read": {"get": "/{{ key }}", "value": "/v"},
+        "write": {"put": "/{{ key }}/{{ value }}"},
+    });
+    for (rest, is_ok, is_unreadable) in [
+        ("\r\n{\"v\": 5}", true, false),
+        ("\r\n", false, false),
+        ("\r\n{\"v\": 5", false, false),
+        ("\r\n{\"v\": x}", false, true),
+        ("content-length: 0\r\n\r\n", false, true),
+    ] {
+        let (completion, _) = call(&client, READ, vec![format!("HTTP/1.0 200 OK\r\n{rest}")]).await;
+        assert_eq!(
+            (completion.outcome == Outcome::Ok, completion.is_unreadable),
+            (is_ok, is_unreadable),
+            "{rest:?}: {completion:?}"
+        );
     }
 }
 
