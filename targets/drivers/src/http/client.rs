@@ -184,8 +184,14 @@ impl DeclaredClient {
         };
         match self.config.operations[key].value.select(received) {
             Some(value) if value.is_null() || value == "null" => Ok(None),
-            value => (value.as_ref().and_then(as_integer).map(Some))
-                .ok_or_else(|| self.misfit(key, received, "an integer")),
+            value => value.as_ref().and_then(as_integer).map(Some).ok_or_else(|| {
+                let text = value.as_ref().map(Value::to_string).unwrap_or_default();
+                let expected = match text.trim_matches('"').parse::<i128>() {
+                    Ok(_) => "a signed 64-bit integer",
+                    Err(_) => "an integer",
+                };
+                self.misfit(key, received, expected)
+            }),
         }
     }
 

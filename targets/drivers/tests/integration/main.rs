@@ -198,6 +198,8 @@ async fn only_declared_http_errors_are_definite() {
     for body in ["200 {}", "200 <html>", "200 {\"v\": 1.5}"] {
         assert!(call(&client, READ, http(&[body])).await.0.is_unreadable, "{body}");
     }
+    let (too_large, _) = call(&client, READ, http(&["200 {\"v\": 18446744073709551615}"])).await;
+    assert!(too_large.text.contains("signed 64-bit"), "{too_large:?}");
 }
 
 #[tokio::test]
