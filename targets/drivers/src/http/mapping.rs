@@ -113,6 +113,13 @@ impl Declared {
         Ok(())
     }
 
+    /// Whether a header, which may come from `[client]`, refers to this variable.
+    pub(super) fn has_header_with(&self, variable: &str) -> bool {
+        self.headers
+            .iter()
+            .any(|(_, template)| template.contains(variable))
+    }
+
     pub(crate) fn render(&self, variables: &Variables) -> Result<Request, Lost> {
         let render = |template: &str| {
             let rendered = variables.render(template);

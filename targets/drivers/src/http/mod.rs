@@ -186,16 +186,18 @@ impl Driver for Http {
                 key == "cas" && operations.get("read").is_some_and(|read| read.version.is_some());
             let names = [names, if has_version { &["version"] } else { &[] }].concat();
             if let Some(declared) = table.table(key)? {
-                let has_prefix = table
-                    .raw(key)
-                    .is_some_and(|raw| raw.to_string().contains("key_prefix"));
+                let operation = Operation::read(&declared, settings, &names, keys)?;
+                let has_prefix = operation.request.has_header_with("key_prefix")
+                    || table
+                        .raw(key)
+                        .is_some_and(|raw| raw.to_string().contains("key_prefix"));
                 if !has_prefix && settings.hosts.is_external() {
                     let message = format!(
                         "on an existing cluster, each run needs keys of its own; use {{{{ key_prefix }}}} in `{key}`"
                     );
                     return Err(table.error(key, message));
                 }
-                operations.insert(key, Operation::read(&declared, settings, &names, keys)?);
+                operations.insert(key, operation);
             }
         }
         let is_served = |needed: &[&str]| needed.iter().all(|key| operations.contains_key(key));

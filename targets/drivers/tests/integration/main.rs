@@ -277,6 +277,29 @@ async fn an_http_body_that_may_be_truncated_is_not_a_finding() {
     }
 }
 
+#[test]
+fn a_shared_http_header_can_carry_the_key_prefix_unless_a_request_replaces_it() {
+    let mut host = host(([127, 0, 0, 1], 80).into());
+    host.set_external("127.0.0.1", 80, "run_");
+    host.variables.set("key_prefix", &json!("run_"));
+    for (header, is_valid) in [("accept", true), ("tenant", false)] {
+        let client = json!({
+            "headers": {"tenant": "{{ key_prefix }}"},
+            "generate": {"get": "/id", "headers": {header: "any"}},
+        });
+        let settings = Settings {
+            table: Table::client(client.as_object().unwrap(), &host.variables),
+            hosts: &Hosts(vec![host.clone()]),
+            has_leader: false,
+            read_modes: &[],
+            dir: Path::new("/"),
+            logs: Path::new("/"),
+        };
+        let configured = splitbrain_drivers::http::HTTP.configure(&settings);
+        assert_eq!(configured.is_ok(), is_valid, "{header}");
+    }
+}
+
 #[tokio::test]
 async fn an_impossible_length_of_a_zookeeper_frame_is_malformed() {
     let (completion, _) = call(&json!({"driver": "zookeeper"}), READ, vec!["zzzz".to_owned()]).await;
