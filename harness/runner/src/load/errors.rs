@@ -117,6 +117,16 @@ impl Errors {
         }
     }
 
+    /// A note if a Python client failed an assertion. Its author may expect that to fail the run.
+    pub(crate) fn assertion_note(&self) -> Option<String> {
+        let kinds = self.kinds.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut examples = kinds.values().map(|(_, example)| example);
+        let example = examples.find(|example| example.starts_with("AssertionError"))?;
+        Some(format!(
+            "the client raised `{example}`, which is not a violation; to have a result checked, return it"
+        ))
+    }
+
     /// Log lines for the most frequent messages.
     pub(crate) fn lines(&self) -> Vec<String> {
         let kinds = self.kinds.lock().unwrap_or_else(PoisonError::into_inner);
@@ -130,6 +140,15 @@ impl Errors {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_failed_assertion_is_noted() {
+        let errors = Errors::default();
+        errors.count("OSError: timed out");
+        assert_eq!(errors.assertion_note(), None);
+        errors.count("AssertionError: overdrawn");
+        assert!(errors.assertion_note().unwrap().contains("overdrawn"));
+    }
 
     #[test]
     fn similar_messages_are_counted_together_and_the_most_frequent_come_first() {

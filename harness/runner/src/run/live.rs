@@ -196,6 +196,7 @@ fn report_errors(load: &Load, after: &mut Aftermath) -> Result<()> {
     for line in load.errors.lines() {
         tracing::warn!("{line}");
     }
+    after.notes.extend(load.errors.assertion_note());
     after.corrupt_response = load.errors.corrupt_response.get().cloned();
     after
         .troubles
