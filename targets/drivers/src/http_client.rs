@@ -87,13 +87,17 @@ impl Response {
         (200..300).contains(&self.status)
     }
 
+    /// Whether anything but the end of the connection delimits the body.
+    pub(crate) fn has_length(&self) -> bool {
+        self.status == 204
+            || self.headers.contains_key(CONTENT_LENGTH)
+            || self.headers.contains_key(TRANSFER_ENCODING)
+    }
+
     /// Whether the body is empty or incomplete JSON, and only the end of the connection delimited it. That cannot be
     /// distinguished from a server that was killed while it responded (RFC 9112, section 6.3).
     pub(crate) fn may_be_truncated(&self) -> bool {
-        let has_length = self.status == 204
-            || self.headers.contains_key(CONTENT_LENGTH)
-            || self.headers.contains_key(TRANSFER_ENCODING);
-        !has_length
+        !self.has_length()
             && serde_json::from_str::<serde_json::Value>(&self.body).is_err_and(|error| error.is_eof())
     }
 

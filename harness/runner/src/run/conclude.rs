@@ -295,7 +295,7 @@ impl<'a> Conclusion<'a> {
         all.extend(clocks::io_uring_limit());
         all.extend(clocks::stall_limit(test));
         all.extend(clocks::drift_limit(test));
-        all.extend(limits::of_redirects());
+        all.extend(limits::of_http());
         if self.recorded.after.weights != test.weights() {
             all.push(Limit::of_configuration(
                 "cas",

@@ -68,9 +68,7 @@ fn skipped_read_modes(test: &Test) -> Option<Limit> {
     })
 }
 
-/// A possible cause of a violation, so it is shown for a failed run too.
-pub(crate) fn of_redirects() -> Option<Limit> {
-    let detail = "updates were sent again after HTTP redirects; a server that had already forwarded one has applied it twice";
-    (splitbrain_drivers::http::repeated_updates() > 0)
-        .then(|| Limit::of_configuration("redirects", detail, None))
+/// Possible causes of a violation, so they are shown for a failed run too.
+pub(crate) fn of_http() -> impl Iterator<Item = Limit> {
+    splitbrain_drivers::http::limits().map(|(name, detail)| Limit::of_configuration(name, detail, None))
 }

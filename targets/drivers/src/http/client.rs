@@ -1,7 +1,7 @@
 //! Operations as the HTTP requests that a system file declares.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use serde_json::Value;
@@ -31,12 +31,20 @@ pub(super) struct DeclaredClient {
 /// The operations that change nothing.
 const READS: [&str; 3] = ["read", "set-read", "counter-read"];
 
-static REPEATED_UPDATES: AtomicU64 = AtomicU64::new(0);
+static HAS_REPEATED_UPDATE: AtomicBool = AtomicBool::new(false);
+static HAS_UNDELIMITED_BODY: AtomicBool = AtomicBool::new(false);
 
-/// How many updates this process has sent again after a redirect.
-#[must_use]
-pub fn repeated_updates() -> u64 {
-    REPEATED_UPDATES.load(Ordering::Relaxed)
+/// The names and descriptions of what this process has observed that can make a correct server appear wrong.
+pub fn limits() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let redirects = "updates were sent again after HTTP redirects; a server that had already forwarded one has applied it twice";
+    let bodies = "HTTP responses had no Content-Length, so a fault may have truncated a value undetectably; send that header";
+    [
+        (&HAS_REPEATED_UPDATE, "redirects", redirects),
+        (&HAS_UNDELIMITED_BODY, "response-length", bodies),
+    ]
+    .into_iter()
+    .filter(|(applies, ..)| applies.load(Ordering::Relaxed))
+    .map(|(_, name, detail)| (name, detail))
 }
 
 /// No failure is definite after a redirect: a server may redirect because it has forwarded the request and received no
@@ -72,7 +80,9 @@ impl DeclaredClient {
         let scheme = self.config.connector.tls().map_or("http", |_| "https");
         let mut client = &mut self.own;
         for redirects in 0..=REDIRECTS_MAX {
-            REPEATED_UPDATES.fetch_add((is_update && redirects == 1).into(), Ordering::Relaxed);
+            if is_update && redirects > 0 {
+                HAS_REPEATED_UPDATE.store(true, Ordering::Relaxed);
+            }
             let (response, mut addr) = match client.send(&request).await {
                 Err((code, text)) if redirects > 0 && (code.is_definite() || code == UNAUTHORIZED) => {
                     return Err(after_redirect(&text));
@@ -127,6 +137,9 @@ impl DeclaredClient {
         let (response, was_redirected) = self
             .send(operation.request.render(&variables)?, is_update)
             .await?;
+        if !is_update && response.is_success() && !response.has_length() {
+            HAS_UNDELIMITED_BODY.store(true, Ordering::Relaxed);
+        }
         let received = Received::new(response, variables);
         if operation.negative.holds_for_result(&received) {
             // A repeated cas or dequeue finds the state that its first execution left.

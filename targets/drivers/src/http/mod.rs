@@ -47,7 +47,7 @@ const WORKLOADS: [(&str, &[&str]); 7] = [
     ("unique-ids", &["generate"]),
 ];
 
-pub use self::client::repeated_updates;
+pub use self::client::limits;
 
 /// The driver for HTTP.
 #[derive(Debug)]
