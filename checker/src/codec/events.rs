@@ -42,7 +42,7 @@ pub(super) fn read_edn(
                 break;
             }
             Next::Unfinished if !source.is_ended() => source.fill()?,
-            Next::Unfinished => return collector.cut_off(source.line(), source.rest().len()),
+            Next::Unfinished => return collector.unfinished(source.line(), source.rest()),
             Next::Broken(error) => return Err(source.syntax(error.at, &error.message)),
         }
     }

@@ -61,7 +61,7 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
                     line,
                 )?;
             }
-            None => return collector.cut_off(source.line(), source.rest().len()),
+            None => return collector.unfinished(source.line(), source.rest()),
         }
     }
     source.skip(is_blank)?;

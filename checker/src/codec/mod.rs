@@ -386,6 +386,18 @@ impl Collector {
         Ok(())
     }
 
+    /// Handles an operation that began on `line` and is still open at the end of the input, which is `rest`. It is
+    /// truncated only if no other operation follows it.
+    fn unfinished(&mut self, line: u64, rest: &str) -> Result<(), (u64, Problem)> {
+        let begins_op = |text: &str| text.trim_start().starts_with(['{', '#']) && count_events(text) > 0;
+        if count_events(rest) > 1 || rest.lines().skip(1).any(begins_op) {
+            let why =
+                "the op has an unclosed bracket or quote, and other ops follow it; correct or remove it";
+            return Err((line, Problem::Shape(why.to_owned())));
+        }
+        self.cut_off(line, rest.len())
+    }
+
     /// Finishes the history: splits off keys and versions, and fills in arguments from completions.
     fn finish(mut self, format: Format) -> Result<Imported, (u64, Problem)> {
         let overtaken = self.builder.overtaken().map(|event| self.line_of(event));
@@ -435,6 +447,16 @@ impl Collector {
             marks: self.marks,
         })
     }
+}
+
+/// The number of event types, such as `:type :ok`, in EDN or JSON that cannot be parsed.
+fn count_events(text: &str) -> usize {
+    let words = || {
+        text.split([' ', '\t', '\r', '\n', ',', ':', '"', '{', '}'])
+            .filter(|word| !word.is_empty())
+    };
+    let is_type = |pair: &(&str, &str)| matches!(pair, ("type", "invoke" | "ok" | "fail" | "info"));
+    words().zip(words().skip(1)).filter(is_type).count()
 }
 
 /// Whether a character is white space or a byte order mark.

@@ -209,6 +209,33 @@ fn a_file_that_is_cut_off_is_used_as_far_as_it_goes() {
     assert_eq!(cut.warnings.len(), 1);
 }
 
+#[test]
+fn an_unclosed_op_does_not_hide_later_ones() {
+    let (first, later) = (
+        "{:process 0 :type :invoke :f :read}\n",
+        "{:process 0 :type :ok :f :read}\n",
+    );
+    for damaged in [
+        "{:process 1\n",
+        "{:type :invoke :f :wr",
+        "{:type :invoke :error \"a\"b\"}\n",
+    ] {
+        let error = read(&[first, damaged, later].concat(), Format::JepsenEdn).unwrap_err();
+        assert!(
+            error.starts_with("h:2: ") && error.contains("unclosed"),
+            "{error}"
+        );
+        let truncated = read(&[first, damaged].concat(), Format::JepsenEdn).unwrap();
+        assert_eq!(truncated.warnings.len(), 1);
+    }
+    let multiline = "{:process 0\n :type :info\n :error\n {:type :timeout";
+    assert!(read(&[first, multiline].concat(), Format::JepsenEdn).is_ok());
+    let json = r#"[{"process":0,"type":"invoke","f":"read"},
+        {"process":1,"type":"invoke","f":"txn","value":[
+        {"process":0,"type":"ok","f":"read"}]"#;
+    assert!(read(json, Format::ElleJson).unwrap_err().contains("unclosed"));
+}
+
 /// Gives a few bytes at a time, as a pipe may.
 struct Trickle<'a>(&'a [u8]);
 
