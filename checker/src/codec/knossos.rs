@@ -144,6 +144,22 @@ fn is_event(text: &str) -> bool {
             .is_some_and(|word| KINDS.contains(&word))
     };
     length > 0 && (rest.starts_with("\t:") || rest.starts_with([' ', '\t']) && is_kind())
+        || is_loose_event(text)
+}
+
+/// Whether a text is an event that is indented, or whose process is a bare name. It must also have a function, and
+/// differ from a line of an EDN map.
+fn is_loose_event(text: &str) -> bool {
+    let mut words = text.split_ascii_whitespace();
+    let is_process = |word: &str| {
+        word != ":type"
+            && word
+                .chars()
+                .all(|c| c.is_alphanumeric() || matches!(c, ':' | '-' | '_' | '.'))
+    };
+    words.next().is_some_and(is_process)
+        && words.next().is_some_and(|kind| KINDS.contains(&kind))
+        && words.next().is_some_and(|f| f.starts_with(':'))
 }
 
 /// The process, type, function, value and error of an event. The last two are optional.

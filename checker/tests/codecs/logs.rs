@@ -179,3 +179,13 @@ fn a_last_line_without_its_end_counts_if_it_is_certainly_whole() {
     assert!(!holds(&read(&log("3", "1\t:ok\t:read\t7")).unwrap()));
     assert!(holds(&read(&log("72", "1\t:ok\t:read\t7")).unwrap()));
 }
+
+#[test]
+fn events_may_be_indented_and_have_a_named_process() {
+    let text = "10 :invoke :write 1\n 2 :invoke :read nil\nc-3\t:invoke\t:read\tnil\n  :type :ok :f :read\ngot :ok again\n";
+    let processes = super::calls(text, Format::KnossosLog)
+        .calls
+        .into_iter()
+        .map(|call| call.process.to_string());
+    assert_eq!(Vec::from_iter(processes), ["10", "2", "c-3"]);
+}
