@@ -8,7 +8,7 @@ use crate::history::{Outcome, Version};
 pub(super) fn asks(f: &str) -> bool {
     matches!(
         f,
-        "read" | "r" | "read-all" | "get" | "dequeue" | "pop" | "acquire" | "lock"
+        "read" | "r" | "read-all" | "get" | "dequeue" | "drain" | "pop" | "acquire" | "lock"
     )
 }
 

@@ -368,3 +368,10 @@ fn ops_need_no_process_where_their_functions_tell_them_apart() {
     assert!(holds(&calls(&text("1"), Format::JepsenEdn)) && holds(&calls(&text("nil"), Format::JepsenEdn)));
     assert!(!holds(&calls(&text("2"), Format::JepsenEdn)));
 }
+
+#[test]
+fn a_drain_shows_that_values_have_keys() {
+    let text = ops(&[("enqueue", "[7 1]", "[7 1]"), ("drain", "[7 nil]", "[7 [1]]")]);
+    let read = calls(&text, Format::JepsenEdn);
+    assert!(read.calls.iter().all(|call| call.key == Some(Datum::Int(7))));
+}
