@@ -163,6 +163,13 @@ fn without_ops_there_is_no_verdict() {
     }
 }
 
+#[test]
+fn a_watch_from_revision_zero_is_rejected() {
+    let (calls, read) = read(&text(&[(0, "watch", "0", "ok", "[]")]), Format::JepsenEdn);
+    let rejected = check_rule(&calls, read.marks(), BuiltIn::Watch, &Options::default()).unwrap_err();
+    assert!(rejected.why.contains("revision 0"), "{rejected}");
+}
+
 fn eventual(model: BuiltIn, text: &str, options: &Options) -> Result<RuleReport, BadCall> {
     let (calls, read) = read(text, Format::JepsenEdn);
     check_eventual(&calls, read.marks(), model, options)

@@ -90,6 +90,13 @@ impl Keys {
     /// The result of a `watch`, if it succeeded.
     pub(super) fn received(&mut self, call: &Call) -> Result<Option<Received>, String> {
         let from = int(call, &call.argument)?;
+        if from == 0 {
+            return Err(
+                "a watch from revision 0 may start at the current revision, as in etcd, or at the first; \
+                record the revision at which it started"
+                    .to_owned(),
+            );
+        }
         let Some(answer) = answer(call) else {
             return Ok(None);
         };
