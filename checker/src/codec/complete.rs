@@ -1,24 +1,72 @@
 //! Reconciling a completion with its invocation. As in Knossos and Elle, it may fill in values, but not contradict
 //! them.
 
-use super::keys::{is_empty, is_steps};
+use rustc_hash::FxHashSet;
+
+use super::keys::{asks, is_empty, is_steps};
 use crate::call::{Call, CallError, Datum, short};
-use crate::history::Outcome;
+use crate::history::{Outcome, Problem};
 
 /// The fix for a contradicting value.
 const FIX_VALUE: &str = "repeat the value of the invocation, or complete with nil; if only the completion knows the value, invoke with nil";
 const FIX_TXN: &str =
     "the completion must have the same steps as the invocation, with the values that the reads returned";
 
+const UNKNOWN_VALUE: &str = "the value of this indeterminate update is unknown, and may explain a read that no other update \
+    does; invoke it with its value";
+
 /// Matching reordered steps takes quadratic time.
 const REORDERED_MAX: usize = 1000;
 
-/// Fills in the argument of a successful call from its completion. Failed and indeterminate calls are unchanged.
+/// Settles every call, and checks what only the whole history shows. An error includes the index of its event.
+pub(super) fn settle_all(calls: &mut [Call]) -> Result<(), (u64, Problem)> {
+    let is_set_read = |call: &Call| {
+        matches!(&*call.f, "read" | "read-all") && result(call).is_some_and(|all| all.elements().is_some())
+    };
+    let has_sets = calls.iter().any(|call| is_set_update(&call.f)) && calls.iter().any(is_set_read);
+    let (mut is_any_filled, mut unknown) = (false, None);
+    for call in calls.iter_mut() {
+        let event = call.events.1.unwrap_or(call.events.0);
+        let was_open = written(call).any(|value| *value == Datum::Nil);
+        settle(call).map_err(|error| (event, Problem::Call(error)))?;
+        // The `add` of a counter may return the new total instead.
+        if has_sets
+            && is_set_update(&call.f)
+            && let Some(answer) = result(call).filter(|answer| answer.as_name().is_none())
+            && *answer != Datum::Nil
+            && *answer != call.argument
+            && is_of_one_kind(&call.argument, answer)
+        {
+            return Err((
+                event,
+                Problem::Call(contradiction(&invocation(call), answer, FIX_VALUE)),
+            ));
+        }
+        if was_open {
+            let is_open = written(call).any(|value| *value == Datum::Nil);
+            is_any_filled |= !is_open;
+            unknown = unknown.or((is_open && call.outcome == Outcome::Info).then_some(event));
+        }
+    }
+    match unknown.filter(|_| is_any_filled && has_unwritten_result(calls)) {
+        Some(event) => Err((event, Problem::Shape(UNKNOWN_VALUE.to_owned()))),
+        None => Ok(()),
+    }
+}
+
+/// Fills in the argument of a call from its completion, unless it failed.
 pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
     let Some(answer) = call.answer.as_ref().filter(|answer| **answer != Datum::Nil) else {
         return Ok(());
     };
-    if call.outcome != Outcome::Ok || call.argument == *answer {
+    if call.outcome == Outcome::Fail || call.argument == *answer {
+        return Ok(());
+    }
+    if call.outcome == Outcome::Info {
+        let is_update = is_write(&call.f) || is_set_update(&call.f) || matches!(&*call.f, "cas" | "txn");
+        if is_update && !may_be_error(answer) {
+            fill_indeterminate(&mut call.argument, answer, &*call.f == "txn");
+        }
         return Ok(());
     }
     match &*call.f {
@@ -28,20 +76,107 @@ pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
         }
         // Some clients answer whether the compare succeeded.
         "cas" if *answer == Datum::Bool(false) => call.outcome = Outcome::Fail,
-        "cas" | "write" | "w" | "put" | "enqueue" | "push" | "append" if !is_acknowledgement(answer) => {
+        // A boolean reports whether the set changed.
+        f if is_set_update(f) => {
+            let is_value = !is_acknowledgement(answer) && !matches!(answer, Datum::Bool(_));
+            if is_value && fills(&call.argument, answer) {
+                call.argument = answer.clone();
+            }
+        }
+        f if (f == "cas" || is_write(f)) && !is_acknowledgement(answer) => {
             if fills(&call.argument, answer) {
                 call.argument = answer.clone();
             } else if is_of_one_kind(&call.argument, answer) {
-                return Err(contradiction(
-                    &format!("{} {}", short(&call.f), short(&call.argument.to_string())),
-                    answer,
-                    FIX_VALUE,
-                ));
+                return Err(contradiction(&invocation(call), answer, FIX_VALUE));
             }
         }
         _ => {}
     }
     Ok(())
+}
+
+fn is_write(f: &str) -> bool {
+    matches!(f, "write" | "w" | "put" | "enqueue" | "push" | "append")
+}
+
+fn is_set_update(f: &str) -> bool {
+    matches!(f, "add" | "insert" | "broadcast" | "remove")
+}
+
+fn result(call: &Call) -> Option<&Datum> {
+    call.answer.as_ref().filter(|_| call.outcome == Outcome::Ok)
+}
+
+/// Whether the value of an indeterminate completion may describe its error.
+fn may_be_error(value: &Datum) -> bool {
+    value.as_name().is_some() || matches!(value, Datum::Map(_) | Datum::Bool(_))
+}
+
+/// Fills in what an indeterminate update wrote. The reads of a transaction remain unknown.
+fn fill_indeterminate(argument: &mut Datum, answer: &Datum, is_txn: bool) {
+    match (argument, answer.as_sequence()) {
+        (Datum::Vector(steps), Some(completed)) if is_txn && steps.len() == completed.len() => {
+            for (step, completed) in steps.iter_mut().zip(completed) {
+                if written_by_step(step).is_some() && fills(step, completed) {
+                    *step = completed.clone();
+                }
+            }
+        }
+        (argument, _) if !is_txn && fills(argument, answer) => *argument = answer.clone(),
+        _ => {}
+    }
+}
+
+fn written_by_step(step: &Datum) -> Option<&Datum> {
+    match step.as_sequence()? {
+        [f, _, value] if matches!(f.as_name(), Some("w" | "write" | "append" | "add")) => Some(value),
+        _ => None,
+    }
+}
+
+/// The values that a call writes.
+fn written(call: &Call) -> impl Iterator<Item = &Datum> {
+    let (value, steps) = match &*call.f {
+        "txn" => (
+            None,
+            result(call)
+                .and_then(Datum::as_sequence)
+                .or(call.argument.as_sequence()),
+        ),
+        "cas" => (call.argument.as_sequence().and_then(<[Datum]>::last), None),
+        f => ((is_write(f) || is_set_update(f)).then_some(&call.argument), None),
+    };
+    value
+        .into_iter()
+        .chain(steps.into_iter().flatten().filter_map(written_by_step))
+}
+
+/// Whether a call returned a value, or a collection with an element, that no call is known to have written.
+fn has_unwritten_result(calls: &[Call]) -> bool {
+    let possible = calls.iter().filter(|call| call.outcome != Outcome::Fail);
+    let known: FxHashSet<&Datum> = possible.flat_map(written).chain([&Datum::Nil]).collect();
+    let is_unwritten = |value: &Datum| {
+        !known.contains(value)
+            && value
+                .elements()
+                .is_none_or(|all| all.iter().any(|it| !known.contains(it)))
+    };
+    calls.iter().any(|call| match (&*call.f, result(call)) {
+        ("txn", Some(steps)) => (steps.as_sequence().into_iter().flatten())
+            .filter_map(|step| step.as_sequence()?.get(2))
+            .any(is_unwritten),
+        ("cas", Some(_)) => call
+            .argument
+            .as_sequence()
+            .and_then(<[Datum]>::first)
+            .is_some_and(is_unwritten),
+        (f, Some(value)) => asks(f) && is_unwritten(value),
+        (_, None) => false,
+    })
+}
+
+fn invocation(call: &Call) -> String {
+    format!("{} {}", short(&call.f), short(&call.argument.to_string()))
 }
 
 fn contradiction(invoked: &str, completed: &Datum, fix: &'static str) -> CallError {

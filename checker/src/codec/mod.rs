@@ -47,7 +47,7 @@ pub use transactions::{Deed, Interval, MicroOp, Transactions, read_plume, read_t
 
 use crate::call::{CallEvent, Calls, CallsBuilder, Marks, name_transactions, spell_deletes};
 use crate::history::{
-    History, Parsed, Problem, ReadError, Version, VersionScope, Warning, read_native_in_scope,
+    History, Outcome, Parsed, Problem, ReadError, Version, VersionScope, Warning, read_native_in_scope,
 };
 
 use encoding::Text;
@@ -415,20 +415,15 @@ impl Collector {
         if !self.is_verbatim {
             name_transactions(&mut calls.calls);
             versions = keys::split(&mut calls).map_err(misplaced)?;
+            complete::settle_all(&mut calls.calls)
+                .map_err(|(event, problem)| (self.line_of(event), problem))?;
         }
         if !versions.is_empty() {
             notes.push("its values are pairs, [version value]".to_owned());
         }
         for call in &mut calls.calls {
-            let event = call.events.1.unwrap_or(call.events.0);
-            match self.is_verbatim {
-                true => {
-                    call.answer = call
-                        .answer
-                        .take()
-                        .filter(|_| call.outcome == crate::history::Outcome::Ok);
-                }
-                false => complete::settle(call).map_err(|error| misplaced((event, error)))?,
+            if self.is_verbatim && call.outcome != Outcome::Ok {
+                call.answer = None;
             }
             // This comes last, because as a write of nil, a delete would match a completion with any value.
             if !self.is_verbatim && &*call.f == "txn" {

@@ -375,3 +375,66 @@ fn a_drain_shows_that_values_have_keys() {
     let read = calls(&text, Format::JepsenEdn);
     assert!(read.calls.iter().all(|call| call.key == Some(Datum::Int(7))));
 }
+
+#[test]
+fn an_addition_is_filled_in_and_only_a_counter_may_return_another_number() {
+    for (asked, completed, seen, expected) in [
+        ("nil", "4", "#{4}", true),
+        ("nil", "4", "#{}", false),
+        ("4", "false", "#{4}", true),
+        ("nil", "4", "4", true),
+        ("nil", "true", "1", true),
+        ("4", "9", "4", true),
+    ] {
+        let text = ops(&[("add", asked, completed), ("read", "nil", seen)]);
+        assert_eq!(holds(&calls(&text, Format::JepsenEdn)), expected, "{text}");
+    }
+    let error = read(
+        &ops(&[("add", "4", "9"), ("read", "nil", "#{4}")]),
+        Format::JepsenEdn,
+    )
+    .unwrap_err();
+    assert!(error.starts_with("h:2: add 4 was completed with 9"), "{error}");
+}
+
+fn indeterminate(f: &str, asked: &str, completed: &str) -> String {
+    ops(&[(f, asked, completed)]).replace(":type :ok", ":type :info")
+}
+
+#[test]
+fn an_indeterminate_completion_fills_in_a_value_but_not_an_error() {
+    let (append, list) = ("[[:r 2 nil] [:append 1 nil]]", "[[:r 1 nil]]");
+    for (update, seen, expected) in [
+        (("write", "nil", "4"), ("read", "nil", "4"), true),
+        (("write", "nil", "4"), ("read", "nil", "5"), false),
+        (("write", "nil", ":timeout"), ("read", "nil", ":timeout"), false),
+        (
+            ("txn", append, "[[:r 2 [9]] [:append 1 4]]"),
+            ("txn", list, "[[:r 1 [4]]]"),
+            true,
+        ),
+        (
+            ("txn", append, "[[:r 2 [9]] [:append 1 4]]"),
+            ("txn", list, "[[:r 1 [5]]]"),
+            false,
+        ),
+    ] {
+        let text = indeterminate(update.0, update.1, update.2) + &ops(&[seen]);
+        assert_eq!(holds(&calls(&text, Format::JepsenEdn)), expected, "{text}");
+    }
+}
+
+#[test]
+fn an_update_of_an_unknown_value_is_rejected_if_a_read_may_have_seen_it() {
+    let text = |asked, seen| {
+        ops(&[("write", asked, "3")]) + &indeterminate("write", "nil", "nil") + &ops(&[("read", "nil", seen)])
+    };
+    let error = read(&text("nil", "4"), Format::JepsenEdn).unwrap_err();
+    assert!(
+        error.starts_with("h:4: ") && error.contains("is unknown"),
+        "{error}"
+    );
+    assert!(holds(&calls(&text("nil", "3"), Format::JepsenEdn)));
+    // If invocations have their values, it is a write of nil.
+    assert!(!holds(&calls(&text("3", "4"), Format::JepsenEdn)));
+}
