@@ -9,6 +9,8 @@ use crate::history::{Outcome, Problem};
 
 /// The fix for a contradicting value.
 const FIX_VALUE: &str = "repeat the value of the invocation, or complete with nil; if only the completion knows the value, invoke with nil";
+const FIX_EFFECT: &str =
+    "record an op that had no effect as `:fail`, and complete any other with the value of its invocation";
 const FIX_TXN: &str =
     "the completion must have the same steps as the invocation, with the values that the reads returned";
 
@@ -76,6 +78,15 @@ pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
         }
         // Some clients answer whether the compare succeeded.
         "cas" if *answer == Datum::Bool(false) => call.outcome = Outcome::Fail,
+        // A row count, or the value that it found. Only 1 is taken as a success.
+        "cas" if answer.as_int().is_some_and(|number| number != 1) => {
+            return Err(contradiction(&invocation(call), answer, FIX_EFFECT));
+        }
+        f if *answer == Datum::Bool(false)
+            && (matches!(f, "acquire" | "lock") || is_write(f) && call.argument != Datum::Nil) =>
+        {
+            return Err(contradiction(&invocation(call), answer, FIX_EFFECT));
+        }
         // A boolean reports whether the set changed.
         f if is_set_update(f) => {
             let is_value = !is_acknowledgement(answer) && !matches!(answer, Datum::Bool(_));
@@ -93,6 +104,12 @@ pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
         _ => {}
     }
     Ok(())
+}
+
+/// Whether an update of a counter returned a number other than its amount, which the model ignores.
+pub(super) fn returns_count(call: &Call) -> bool {
+    matches!(&*call.f, "add" | "inc" | "increment" | "dec" | "decrement")
+        && result(call).is_some_and(|count| count.as_int().is_some() && *count != call.argument)
 }
 
 fn is_write(f: &str) -> bool {

@@ -418,6 +418,9 @@ impl Collector {
             complete::settle_all(&mut calls.calls)
                 .map_err(|(event, problem)| (self.line_of(event), problem))?;
         }
+        if !self.is_verbatim && calls.calls.iter().any(complete::returns_count) {
+            notes.push("the numbers that its updates returned are not checked; only reads are".to_owned());
+        }
         if !versions.is_empty() {
             notes.push("its values are pairs, [version value]".to_owned());
         }

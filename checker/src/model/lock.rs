@@ -254,6 +254,12 @@ fn op(
     if !may_have_happened(call) {
         return Ok(None);
     }
+    if answer(call) == Some(&Datum::Bool(false)) {
+        return Err(format!(
+            "`{}` returned false; record an op that had no effect as `:fail`",
+            call.f
+        ));
+    }
     Ok(Some(if is_acquire {
         match answer(call) {
             Some(value) => Op::Acquire(token(call, value)?),

@@ -438,3 +438,39 @@ fn an_update_of_an_unknown_value_is_rejected_if_a_read_may_have_seen_it() {
     // If invocations have their values, it is a write of nil.
     assert!(!holds(&calls(&text("3", "4"), Format::JepsenEdn)));
 }
+
+#[test]
+fn a_result_that_denies_the_effect_is_rejected() {
+    for (f, asked, denied, confirmed) in [
+        ("acquire", "nil", "false", "true"),
+        ("enqueue", "4", "false", "true"),
+        ("write", "4", "false", "true"),
+        ("cas", "[4 5]", "0", "1"),
+    ] {
+        let error = read(&ops(&[(f, asked, denied)]), Format::JepsenEdn).unwrap_err();
+        assert!(error.contains("no effect as `:fail`"), "{error}");
+        assert!(read(&ops(&[(f, asked, confirmed)]), Format::JepsenEdn).is_ok());
+    }
+    let boolean = ops(&[
+        ("write", "false", "false"),
+        ("write", "nil", "false"),
+        ("read", "nil", "false"),
+    ]);
+    assert!(holds(&calls(&boolean, Format::JepsenEdn)));
+    let lock = calls(
+        &ops(&[("acquire", "nil", "nil"), ("release", "nil", "false")]),
+        Format::JepsenEdn,
+    );
+    assert!(check_calls(&lock, BuiltIn::Lock, &Options::default()).is_err());
+}
+
+#[test]
+fn an_unchecked_result_of_an_increment_has_a_note() {
+    let notes = |result| {
+        read(&ops(&[("increment", "2", result)]), Format::JepsenEdn)
+            .unwrap()
+            .notes
+            .len()
+    };
+    assert_eq!((notes("2"), notes("nil"), notes("7")), (0, 0, 1));
+}
