@@ -51,11 +51,16 @@ pub fn expand_drains(calls: &mut Calls) -> Result<(), BadCall> {
         };
         let is_last = last.get(&call.key).is_some_and(|(_, last)| *last == at);
         let found = elements.into_iter().chain(is_last.then_some(&Datum::Nil));
-        expanded.extend(found.map(|element| Call {
+        // The result is removed first, because each element would copy all of it.
+        let dequeue = Call {
             f: "dequeue".into(),
             argument: Datum::Nil,
-            answer: Some(element.clone()),
+            answer: None,
             ..call.clone()
+        };
+        expanded.extend(found.map(|element| Call {
+            answer: Some(element.clone()),
+            ..dequeue.clone()
         }));
     }
     calls.calls = expanded;
