@@ -305,7 +305,7 @@ fn a_drain_that_failed_hides_nothing() {
 fn a_drain_removes_elements_until_there_are_none() {
     let before = "0 0-1 enqueue 1; 0 2-3 enqueue 2; 0 4- enqueue 3; ";
     for (is_valid, drains) in [
-        (true, "1 5-9 drain -> [2 1]"),
+        (true, "1 5-9 drain -> [1 2]"),
         // Some of it came out elsewhere, while it was drained.
         (true, "1 5-9 drain -> [2]; 2 5-8 drain -> [1]"),
         (true, "1 5-9 drain -> [3]; 2 5-8 drain -> [1 2]"),
@@ -334,4 +334,68 @@ fn a_drain_removes_elements_until_there_are_none() {
         panic!("no calls")
     };
     assert!(expand_drains(&mut calls).is_err());
+}
+
+#[test]
+fn a_drain_keeps_its_order_unless_other_ops_overlap_it() {
+    use BuiltIn::{FifoQueue, Queue, Stack};
+    let before = "0 0-1 enqueue 1; 0 2-3 enqueue 2; 3 4- enqueue 3; ";
+    for (drains, valid) in [
+        ("1 5-9 drain -> [1 2 3]", &[Queue, FifoQueue][..]),
+        ("1 5-9 drain -> [2 3 1]", &[Queue, Stack]),
+        ("1 5-9 drain -> [1 3 2]", &[Queue]),
+        ("1 5-9 drain -> #{1 2}", &[Queue, FifoQueue, Stack]),
+        (
+            "1 5-9 drain -> [1 2 4]; 0 7-8 enqueue 4",
+            &[Queue, FifoQueue, Stack],
+        ),
+    ] {
+        for model in [Queue, FifoQueue, Stack] {
+            let found = verdict(model, &format!("{before}{drains}"));
+            assert_eq!(
+                matches!(found, CallVerdict::Valid(_)),
+                valid.contains(&model),
+                "{model}: {drains}"
+            );
+        }
+    }
+}
+
+#[test]
+fn drains_without_timestamps_keep_their_order() {
+    let op = |f: &str, asked: &str, result: &str| {
+        format!(
+            "{{:process 0 :type :invoke :f :{f} :value {asked}}} {{:process 0 :type :ok :f :{f} :value {result}}}\n"
+        )
+    };
+    let round = |[a, b]: [&str; 2], drained| {
+        op("enqueue", a, a) + &op("enqueue", b, b) + &op("drain", "nil", drained)
+    };
+    for (last, is_valid) in [("[3 4]", true), ("[4 3]", false)] {
+        let text = round(["1", "2"], "[1 2]") + &round(["3", "4"], last);
+        let read = read_from(text.as_bytes(), None, "history").unwrap();
+        let Content::Calls(mut calls) = read.content else {
+            panic!("no calls")
+        };
+        expand_drains(&mut calls).unwrap();
+        assert!(
+            calls
+                .calls
+                .windows(2)
+                .all(|pair| pair[0].completed_ns < Some(pair[1].invoked_ns))
+        );
+        let found = check_calls(&calls, BuiltIn::FifoQueue, &Options::default())
+            .unwrap()
+            .verdict;
+        assert_eq!(matches!(found, CallVerdict::Valid(_)), is_valid, "{last}");
+        assert!(read.notes.is_empty());
+    }
+    let overlapped = edn("1 5-9 drain -> [1 2]; 0 7-8 enqueue 2");
+    assert_eq!(
+        read_from(overlapped.as_bytes(), None, "history")
+            .unwrap()
+            .notes
+            .len(),
+        1
+    );
 }

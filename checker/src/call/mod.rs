@@ -2,6 +2,7 @@
 //! type, [`crate::history::History`], which records versions, nodes and read modes too.
 
 mod datum;
+mod drains;
 mod equal;
 mod error;
 mod excerpt;
@@ -13,6 +14,7 @@ mod steps;
 mod transactions;
 
 pub use datum::Datum;
+pub(crate) use drains::ordered_drains;
 pub use error::CallError;
 pub use excerpt::excerpt;
 pub use marks::Marks;

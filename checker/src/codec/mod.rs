@@ -45,7 +45,7 @@ pub use registers::to_registers;
 pub use sessions::read_cobra;
 pub use transactions::{Deed, Interval, MicroOp, Transactions, read_plume, read_transactions};
 
-use crate::call::{CallEvent, Calls, CallsBuilder, Marks, name_transactions, spell_deletes};
+use crate::call::{CallEvent, Calls, CallsBuilder, Marks, name_transactions, ordered_drains, spell_deletes};
 use crate::history::{
     History, Outcome, Parsed, Problem, ReadError, Version, VersionScope, Warning, read_native_in_scope,
 };
@@ -420,6 +420,13 @@ impl Collector {
         }
         if !self.is_verbatim && calls.calls.iter().any(complete::returns_count) {
             notes.push("the numbers that its updates returned are not checked; only reads are".to_owned());
+        }
+        if !self.is_verbatim
+            && ordered_drains(&calls.calls)
+                .iter()
+                .any(|(_, is_isolated)| !is_isolated)
+        {
+            notes.push("the order within a drain that overlaps other ops is not checked".to_owned());
         }
         if !versions.is_empty() {
             notes.push("its values are pairs, [version value]".to_owned());

@@ -4,12 +4,15 @@
 use rustc_hash::FxHashMap;
 
 use super::lower::{BadCall, wrong_value};
-use crate::call::{Call, Calls, Datum};
+use crate::call::{Call, Calls, Datum, ordered_drains};
 use crate::history::Outcome;
 
 /// Replaces each `drain` with one `dequeue` per element, within the drain's interval. If a drain is the queue's last
 /// call to complete, it also found the queue empty, so any element that never came out was lost. An earlier drain may
 /// have ended with a timeout.
+///
+/// The dequeues are consecutive if no other call on the queue began or ended during the drain, and concurrent otherwise.
+/// If such a drain is too short for that, later times increase by up to two nanoseconds per element.
 ///
 /// # Errors
 /// If a drain is indeterminate, so that its elements are unknown, or its result is not a collection.
@@ -18,6 +21,11 @@ pub fn expand_drains(calls: &mut Calls) -> Result<(), BadCall> {
     if !calls.calls.iter().any(is_drain) {
         return Ok(());
     }
+    let drains = ordered_drains(&calls.calls).into_iter();
+    let isolated: Vec<usize> = drains
+        .filter_map(|(at, is_isolated)| is_isolated.then_some(at))
+        .collect();
+    lengthen(calls, &isolated);
     // The last call to complete on each queue. Failed calls have no effect.
     let mut last: FxHashMap<Option<Datum>, (u64, u32)> = FxHashMap::default();
     let counts = |(_, call): &(u32, &Call)| call.outcome != Outcome::Fail;
@@ -58,11 +66,52 @@ pub fn expand_drains(calls: &mut Calls) -> Result<(), BadCall> {
             answer: None,
             ..call.clone()
         };
+        let first = expanded.len();
         expanded.extend(found.map(|element| Call {
             answer: Some(element.clone()),
             ..dequeue.clone()
         }));
+        if isolated.binary_search(&(at as usize)).is_ok() {
+            for next in first + 1..expanded.len() {
+                let end_ns = expanded[next - 1].invoked_ns.saturating_add(1);
+                expanded[next - 1].completed_ns = Some(end_ns);
+                expanded[next].invoked_ns = end_ns.saturating_add(1);
+            }
+        }
     }
+    // A call on another queue may have begun during a drain.
+    expanded.sort_by_key(|call| call.invoked_ns);
     calls.calls = expanded;
     Ok(())
+}
+
+/// Makes each of these drains last long enough for consecutive dequeues. All events keep their order.
+fn lengthen(calls: &mut Calls, drains: &[usize]) {
+    let shortfall = |at: &usize| {
+        let drain = &calls.calls[*at];
+        let (end_ns, elements) = (drain.end_ns()?, drain.answer.as_ref()?.as_sequence()?);
+        let needed_ns = 2 * elements.len() as u64 + 1;
+        Some((
+            end_ns,
+            needed_ns.saturating_sub(end_ns.saturating_sub(drain.invoked_ns)),
+        ))
+    };
+    // From each of these times on, the total delay.
+    let mut delays: Vec<(u64, u64)> = drains.iter().filter_map(shortfall).collect();
+    delays.sort_unstable();
+    for next in 1..delays.len() {
+        delays[next].1 += delays[next - 1].1;
+    }
+    let delay = |time_ns: &mut u64| {
+        let earlier = &delays[..delays.partition_point(|(from_ns, _)| *from_ns <= *time_ns)];
+        *time_ns = time_ns.saturating_add(earlier.last().map_or(0, |(_, delay_ns)| *delay_ns));
+    };
+    for call in &mut calls.calls {
+        delay(&mut call.invoked_ns);
+        call.completed_ns.iter_mut().for_each(delay);
+    }
+    calls
+        .nemesis
+        .iter_mut()
+        .for_each(|event| delay(&mut event.time_ns));
 }
