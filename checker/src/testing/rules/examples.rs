@@ -128,6 +128,24 @@ fn only_a_subscriber_may_move_and_only_between_polls() {
 }
 
 #[test]
+fn a_consumer_keeps_its_position_in_a_log_that_remains_assigned() {
+    let sent =
+        send(1, 0, ":a") + &send(1, 1, ":b") + &send(1, 2, ":c") + &poll(3, "1 [[0 :a] [1 :b] [2 :c]]");
+    let (first, last) = (poll(1, "1 [[0 :a]]"), poll(1, "1 [[2 :c]]"));
+    let assign = |logs| ok(1, "assign", logs);
+    let after = |moves: &str, next: &str| kafka(&[&sent, &assign("[1]"), &first, moves, next]);
+    assert_eq!(after(&assign("[2 1]"), &last), "skipped");
+    assert_eq!(after(&assign("[2 1]"), &first), "reordered");
+    assert_eq!(after(&assign("[2 1]"), &poll(1, "1 [[1 :b]]")), "valid");
+    assert_eq!(after(&(assign("[2]") + &assign("[1]")), &last), "valid");
+    assert_eq!(
+        after(&(ok(1, "subscribe", "[1]") + &assign("[1]")), &last),
+        "valid"
+    );
+    assert_eq!(after(&rewind(1, "[1]"), &first), "valid");
+}
+
+#[test]
 fn an_indeterminate_transaction_commits_all_of_its_sends_or_none() {
     let steps = "[[:send 1 :a] [:send 2 :b]]";
     let (placed, unplaced) = (

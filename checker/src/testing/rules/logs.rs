@@ -31,7 +31,9 @@ impl Broker {
         if &*call.f == "assign" {
             let logs = call.argument.elements().unwrap().into_iter();
             let logs = logs.map(|log| log.as_int().unwrap() as usize);
-            let from = |log: usize| if seeks(call) { 0 } else { self.committed[log] };
+            let kept = self.consumers.remove(&call.process).unwrap_or_default();
+            let resumed = |log: usize| kept.get(&log).copied().unwrap_or(self.committed[log]);
+            let from = |log: usize| if seeks(call) { 0 } else { resumed(log) };
             self.consumers
                 .insert(call.process.clone(), logs.map(|log| (log, from(log))).collect());
             return call.argument.clone();
@@ -323,7 +325,10 @@ fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
         {
             if &*call.f == "assign" || call.outcome != Outcome::Ok {
                 let is_back = call.outcome == Outcome::Ok && marks.seeks_to_beginning(call);
-                last.insert(&call.process, is_back.then_some(-1));
+                let is_kept = call.outcome == Outcome::Ok && call.argument == list([Datum::Int(log)]);
+                if !is_kept {
+                    last.insert(&call.process, is_back.then_some(-1));
+                }
                 continue;
             }
             for poll in polls.iter().filter(|poll| poll.at == at && poll.log == log) {

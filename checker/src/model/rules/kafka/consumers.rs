@@ -1,6 +1,6 @@
 //! The polls of each consumer: it neither rewinds nor skips a message.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::log::Logs;
 use super::steps::name;
@@ -75,18 +75,22 @@ impl Consumers {
         match &*call.f {
             "subscribe" => consumer.may_subscribe = true,
             "assign" if is_ok => {
-                consumer.may_subscribe = false;
-                consumer.positions.clear();
+                let assigned = call.argument.elements().unwrap_or_default().into_iter();
+                let assigned: FxHashSet<u32> = assigned.map(|log| logs.number(&name(log))).collect();
+                // As in Kafka's Java client, a consumer keeps its position in a log that remains assigned.
+                let was_subscriber = std::mem::take(&mut consumer.may_subscribe);
+                consumer
+                    .positions
+                    .retain(|log, _| !was_subscriber && assigned.contains(log));
                 if marks.seeks_to_beginning(call) {
                     let start = Position {
                         offset: BEGINNING,
                         call: at,
                         is_from_beginning: true,
                     };
-                    let assigned = call.argument.elements().unwrap_or_default().into_iter();
                     consumer
                         .positions
-                        .extend(assigned.map(|log| (logs.number(&name(log)), start)));
+                        .extend(assigned.into_iter().map(|log| (log, start)));
                 }
             }
             _ => {}

@@ -2,7 +2,7 @@
 //!
 //! - No poll returns a message that was never sent, or whose send failed.
 //! - An offset holds one message, and a message that was sent once has one offset.
-//! - Later sends have greater offsets. No consumer rewinds or skips a message, unless its assignment changes.
+//! - Later sends have greater offsets. No consumer rewinds or skips a message while a log remains assigned to it.
 //! - Every acknowledged message is polled.
 //! - Transactions are atomic, and do not poll one another's messages in a cycle.
 //!
