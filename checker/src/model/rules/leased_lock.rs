@@ -2,7 +2,8 @@
 //! a slow client may believe that it still holds it. Three things must hold (Kleppmann, "How to do distributed
 //! locking", 2016). Each acquisition returns a greater token than all earlier ones. No lock is granted before the
 //! previous lease has expired or been released, which is checked if `acquire` is invoked with the lease in
-//! milliseconds. No update is lost: each holder increments the register, so no two write the same value.
+//! milliseconds. No update is lost: each holder increments the register, so no two write the same value, and no
+//! read returns less than an earlier write.
 //!
 //! The first pass finds the least token and value that each part of the history mentions. The second pass can then drop
 //! the tokens and values that no later call mentions, so its memory does not grow with a correct history.
@@ -29,6 +30,7 @@ enum Op {
     Acquire(i64),
     Release(i64),
     Write(i64),
+    Read(i64),
 }
 
 /// `held` is the last token of the call's process, which a release without a token refers to.
@@ -36,6 +38,9 @@ fn op(at: u32, call: &Call, held: Option<i64>) -> Result<Option<Op>, BadCall> {
     let op = match (&*call.f, answer(call)) {
         ("acquire", Some(token)) => int(call, token).map(|token| Some(Op::Acquire(token))),
         ("write", Some(_)) => int(call, &call.argument).map(|value| Some(Op::Write(value))),
+        // A register has no value before its first increment.
+        ("read", Some(Datum::Nil)) => Ok(Some(Op::Read(0))),
+        ("read", Some(value)) => Ok(value.as_int().map(Op::Read)),
         ("release", _) if may_have_happened(call) => Ok(call.argument.as_int().or(held).map(Op::Release)),
         ("acquire" | "write" | "read" | "release", _) => Ok(None),
         _ => Err(no_such("leased-lock", call, "acquire, read, write and release")),
@@ -94,6 +99,7 @@ impl Floors {
         match *op {
             Op::Acquire(token) | Op::Release(token) => *least_token = token.min(*least_token),
             Op::Write(value) => *least_value = value.min(*least_value),
+            Op::Read(_) => {}
         }
     }
 
@@ -113,6 +119,7 @@ struct Lock {
     /// The number of operations so far.
     ops: usize,
     tokens: Growing,
+    values: Growing,
     /// By token and position, the start and the end of each acquisition, and the earliest time at which its lease can expire.
     grants: BTreeMap<(i64, u32), (u64, u64, u64)>,
     /// By token and position, the start and the end of each release, and whether it returned `false`.
@@ -150,6 +157,7 @@ impl Lock {
                     .insert((token, at), (call.invoked_ns, end_ns, is_refused));
             }
             Op::Write(value) => self.write(calls, at, call, value, findings),
+            Op::Read(value) => self.read(calls, at, call, value, findings),
         }
     }
 
@@ -181,8 +189,24 @@ impl Lock {
         }
     }
 
+    fn read(&mut self, calls: &impl Source, at: u32, call: &Call, value: i64, findings: &mut Findings) {
+        // Without an end, it sets no bound for later calls.
+        let mut read = Given::to(at, call, value);
+        read.end_ns = u64::MAX;
+        if let Some((write, written)) = self.values.note(&read).filter(|(_, written)| *written > value) {
+            findings.found("lost-update", || {
+                let (reader, writer) = (calls.who(at), calls.who(write));
+                let reason = format!(
+                    "{reader} read {value} after {writer} had written {written}, so an update is lost"
+                );
+                Example::new([write, at], reason).on(call.key.as_ref())
+            });
+        }
+    }
+
     fn write(&mut self, calls: &impl Source, at: u32, call: &Call, value: i64, findings: &mut Findings) {
         findings.count("written", 1);
+        self.values.note(&Given::to(at, call, value));
         let grant = self.last.get(&call.process).copied();
         let Some((first, first_grant)) = self.written.insert(value, (at, grant)) else {
             return;

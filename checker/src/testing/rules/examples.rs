@@ -453,6 +453,27 @@ fn a_lease_is_measured_only_with_timestamps() {
 }
 
 #[test]
+fn a_guarded_register_does_not_return_less_than_was_written() {
+    let written = ok(0, "write", "1") + &ok(0, "write", "2") + &info(5, "write", "3");
+    let after = |value| {
+        verdict(
+            BuiltIn::LeasedLock,
+            &[&written, &op(1, "read", "nil", "ok", value)],
+        )
+    };
+    assert_eq!(
+        ["nil", "1", "2", "3"].map(after),
+        ["lost-update", "lost-update", "valid", "valid"]
+    );
+    let read = op(1, "read", "nil", "ok", "0");
+    let (invoked, completed) = read.split_once('\n').unwrap();
+    assert_eq!(
+        verdict(BuiltIn::LeasedLock, &[invoked, &written, completed]),
+        "valid"
+    );
+}
+
+#[test]
 fn the_last_reads_must_agree_about_an_indeterminate_update() {
     for (model, without, with) in [(BuiltIn::Set, "#{1}", "#{1 2}"), (BuiltIn::Counter, "1", "3")] {
         let added = ok(0, "add", "1") + &info(9, "add", "2");

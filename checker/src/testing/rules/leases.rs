@@ -26,7 +26,8 @@ fn goes_back(calls: &Calls, given: &[(u32, i64)]) -> bool {
     given.iter().any(is_wrong)
 }
 
-/// Whether two writes or two acquisitions of a lock had the same answer, or the tokens went back.
+/// Whether two writes or two acquisitions of a lock had the same answer, the tokens went back, or a read
+/// missed a write.
 fn is_no_lock(calls: &Calls, lock: &Datum) -> bool {
     let of = |f: &str| -> Vec<(u32, i64)> {
         let answers = answers(calls, f).into_iter();
@@ -39,7 +40,16 @@ fn is_no_lock(calls: &Calls, lock: &Datum) -> bool {
         all.iter().any(is_second)
     };
     let tokens = of("acquire");
-    is_twice(&of("write")) || is_twice(&tokens) || goes_back(calls, &tokens)
+    let is_stale = |(read, seen): &(u32, i64)| {
+        let is_earlier = |write: u32| is_before(&calls.calls[write as usize], &calls.calls[*read as usize]);
+        of("write")
+            .iter()
+            .any(|(write, value)| is_earlier(*write) && value > seen)
+    };
+    is_twice(&of("write"))
+        || is_twice(&tokens)
+        || goes_back(calls, &tokens)
+        || of("read").iter().any(is_stale)
 }
 
 #[test]
@@ -48,6 +58,7 @@ fn a_lock_guards_a_register_as_its_definition_says() {
     for seed in 0..cases(4_000) {
         let mut choices = Choices::new(seed + (7 << 52));
         let (spoiled, mut token, mut written) = ([0, 20][choices.below(2) as usize], 0, 0);
+        let mut register = 0;
         let mut calls = simulate(
             &mut choices,
             10,
@@ -65,6 +76,11 @@ fn a_lock_guards_a_register_as_its_definition_says() {
                 match &*call.f {
                     "acquire" => {
                         Datum::Int(token - choices.below(2) as i64 * i64::from(choices.percent(spoiled)))
+                    }
+                    "read" => Datum::Int(register - i64::from(choices.percent(spoiled))),
+                    "write" => {
+                        register = register.max(int(&call.argument));
+                        call.argument.clone()
                     }
                     _ => call.argument.clone(),
                 }
