@@ -94,6 +94,9 @@ fn the_final_polls_must_return_what_earlier_ones_did() {
     let failed = op(0, "send", "[[:send 2 :c]]", "fail", "[[:send 2 :c]]");
     assert_eq!(kafka(&[&read, &end, &failed]), "unknown");
     assert!(report(BuiltIn::Kafka, &[&read]).warnings[0].contains("not checked"));
+    let unacknowledged = send(1, 0, ":a") + &info(5, "send", "[[:send 1 :b]]") + &whole + &rewind(2, "[1]");
+    assert_eq!(kafka(&[&unacknowledged, &whole, &end]), "valid");
+    assert_eq!(kafka(&[&unacknowledged, &poll(2, "1 [[0 :a]]"), &end]), "unknown");
 }
 
 #[test]
@@ -485,6 +488,28 @@ fn the_last_reads_must_agree_about_an_indeterminate_update() {
         assert_eq!(after(&[(1, without), (2, with), (1, with)]), "valid");
         assert_eq!(after(&[(1, with), (2, without)]), "unknown");
         assert_eq!(after(&[(1, with), (1, without)]), "unknown");
+    }
+}
+
+fn final_read(process: u32, outcome: &str, value: &str) -> String {
+    op(process, "read", "nil :final? true", outcome, value)
+}
+
+#[test]
+fn an_indeterminate_update_that_was_read_must_remain() {
+    for (model, f, without, with, expected) in [
+        (BuiltIn::Broadcast, "broadcast", "[]", "[4]", "lost"),
+        (BuiltIn::Set, "add", "[]", "[4]", "unknown"),
+        (BuiltIn::Counter, "add", "0", "4", "unknown"),
+    ] {
+        let (added, read) = (info(9, f, "4"), |value| op(1, "read", "nil", "ok", value));
+        let after = |first, last| verdict(model, &[&added, &read(first), &final_read(1, "ok", last)]);
+        assert_eq!(after(with, without), expected);
+        assert_eq!(
+            [after(with, with), after(without, with), after(without, without)],
+            ["valid"; 3]
+        );
+        assert_eq!(verdict(model, &[&added, &read(with), &read(without)]), "unknown");
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::BinaryHeap;
 use super::totals::{self, Limit, Totals};
 use super::{Finals, NOT_CONVERGED, NOT_FINAL, Read, interval, no_final_read};
 use crate::budget::Budget;
-use crate::call::Datum;
+use crate::call::{Datum, Process};
 use crate::model::counter::{Op, added_to, keyed_op};
 use crate::model::lower::BadCall;
 use crate::model::rules::table::Objects;
@@ -36,6 +36,9 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
                 counter
                     .open
                     .extend(end_ns.map(|end_ns| Reverse((end_ns, at, seen))));
+                if end_ns.is_some() && counter.greatest.as_ref().is_none_or(|(_, most)| *most < seen) {
+                    counter.greatest = Some((call.process.clone(), seen));
+                }
                 counter.finals.note_read(whole.marks, at, call, seen);
             }
         }
@@ -73,6 +76,8 @@ struct Counter {
     high: i128,
     /// The end, the position and the result of each read that may include later additions.
     open: BinaryHeap<Reverse<(u64, u32, i64)>>,
+    /// The greatest result of any read, with its process.
+    greatest: Option<(Process, i64)>,
     finals: Finals<i64>,
     /// The sum of the additions that returned before the first final read began, and the other additions.
     early_sum: i128,
@@ -163,21 +168,23 @@ impl Counter {
         }
     }
 
-    /// Checks that the last read of each process agrees with the other final reads.
+    /// Checks that the last read of each process agrees with the other reads.
     fn check_convergence(&self, findings: &mut Findings) {
         let settled = || self.finals.settled.iter().map(|index| &self.finals.reads[*index]);
         let high = match self.low {
             // Without decrements, no later read may return less than an earlier one.
-            0 => self.finals.reads.iter().max_by_key(|read| read.value),
-            _ => settled().max_by_key(|read| read.value),
+            0 => self.greatest.clone(),
+            _ => settled()
+                .max_by_key(|read| read.value)
+                .map(|read| (read.process.clone(), read.value)),
         };
-        if let Some((low, high)) = settled().min_by_key(|read| read.value).zip(high)
-            && low.value < high.value
+        if let Some((low, (process, high))) = settled().min_by_key(|read| read.value).zip(high)
+            && low.value < high
         {
             findings.doubt(|| {
                 format!(
-                    "process {}'s last read returned {}, but a final read of process {} returned {}, so {NOT_CONVERGED}",
-                    low.process, low.value, high.process, high.value
+                    "process {}'s last read returned {}, but a read of process {process} returned {high}, so {NOT_CONVERGED}",
+                    low.process, low.value
                 )
             });
         }

@@ -59,9 +59,11 @@ struct Element {
     /// Its first addition, and when that was invoked.
     first: OptionalCall,
     first_ns: u64,
-    /// The addition that was acknowledged first, and when.
+    /// The addition that was acknowledged first. Without one, the read that returned the element first.
     acknowledged: OptionalCall,
-    acknowledged_ns: u64,
+    observed: OptionalCall,
+    /// When that call ended.
+    known_ns: u64,
     /// The last read that returned it.
     read: OptionalCall,
     /// The number of final reads that returned it.
@@ -75,18 +77,20 @@ struct Element {
 struct Set {
     elements: Table<(), Element>,
     finals: Finals<()>,
+    is_broadcast: bool,
 }
 
 impl Set {
     fn add(&mut self, at: u32, call: &Call) {
+        self.is_broadcast = &*call.f == "broadcast";
         let (element, (start_ns, end_ns)) = (self.elements.entry((), &call.argument), interval(call));
         if element.first.get().is_none() {
             (element.first, element.first_ns) = (OptionalCall::some(at), start_ns);
         }
         if let Some(end_ns) = end_ns
-            && (element.acknowledged.get().is_none() || end_ns < element.acknowledged_ns)
+            && (element.acknowledged.get().is_none() || end_ns < element.known_ns)
         {
-            (element.acknowledged, element.acknowledged_ns) = (OptionalCall::some(at), end_ns);
+            (element.acknowledged, element.known_ns) = (OptionalCall::some(at), end_ns);
         }
     }
 
@@ -94,7 +98,7 @@ impl Set {
         for element in self.elements.values_mut() {
             if element.acknowledged.get().is_some() {
                 let reads = &self.finals.reads;
-                element.due = reads.partition_point(|read| read.start_ns <= element.acknowledged_ns) as u32;
+                element.due = reads.partition_point(|read| read.start_ns <= element.known_ns) as u32;
             }
         }
     }
@@ -121,6 +125,11 @@ impl Set {
                 });
             } else {
                 element.shown += u32::from(as_final.is_some());
+                if element.acknowledged.get().is_none()
+                    && (element.observed.get().is_none() || end_ns < element.known_ns)
+                {
+                    (element.observed, element.known_ns) = (OptionalCall::some(at), end_ns);
+                }
             }
             let index = element.acknowledged.get().map_or(as_settled, |_| as_final);
             element.due += u32::from(index == Some(element.due as usize));
@@ -135,6 +144,8 @@ impl Set {
         let (mut added, mut acknowledged, mut recovered) = (0, 0, 0);
         // Additions, each with a read that lacks its element.
         let (mut lacking, mut disputed) = (Vec::new(), Vec::new());
+        // Indeterminate additions, each with a read that had its element before a final read began.
+        let mut vanished = Vec::new();
         for (.., element) in self.elements.iter() {
             let (Some(first), due) = (element.first.get(), element.due as usize) else {
                 continue;
@@ -146,6 +157,10 @@ impl Set {
             } else if element.shown > 0 {
                 recovered += 1;
                 disputed.extend(settled.get(due).map(|read| (first, *read)));
+            } else if let Some(observed) = element.observed.get()
+                && reads.last().is_some_and(|last| element.known_ns < last.start_ns)
+            {
+                vanished.push((first, observed));
             }
         }
         findings.count("added", added);
@@ -173,6 +188,7 @@ impl Set {
                 findings.doubt(|| format!("{}; {NOT_FINAL}", reason("last")));
             }
         }
+        self.report_vanished(whole, key, &vanished, findings);
         if let Some((add, read)) = disputed.into_iter().min() {
             findings.doubt(|| {
                 let (who, add) = (&reads[read].process, whole.calls.call(add));
@@ -181,6 +197,30 @@ impl Set {
                     "process {who}'s last read lacks {element}, which another final read has from {adder}, so {NOT_CONVERGED}"
                 )
             });
+        }
+    }
+
+    /// Reports the elements that were read, but are in no final read. A broadcast must deliver them, as in Maelstrom. In
+    /// a store with quorums, they may be at too few replicas for every read to return them.
+    fn report_vanished(
+        &self,
+        whole: &Whole<'_, impl Source>,
+        key: Option<&Datum>,
+        vanished: &[(u32, u32)],
+        findings: &mut Findings,
+    ) {
+        let Some((&(add, observed), last)) = vanished.iter().min().zip(self.finals.reads.last()) else {
+            return;
+        };
+        let reason = || {
+            let (who, element) = (whole.calls.who(observed), value(&whole.calls.call(add).argument));
+            format!("{who} read {element}, but no later final read has it")
+        };
+        if self.is_broadcast && whole.marks.has_finals() {
+            let example = || Example::new([add, observed, last.at], reason()).on(key);
+            findings.found_many("lost", vanished.len() as u64, example);
+        } else {
+            findings.doubt(|| format!("{}, so {NOT_CONVERGED}", reason()));
         }
     }
 }

@@ -47,7 +47,7 @@ impl FinalPolls {
             }
         }
         for (number, message) in (0..).zip(&logs.messages) {
-            if message.acknowledged.get().and(message.polled.get()).is_some()
+            if message.polled.get().is_some()
                 && starts_ns
                     .get(&message.log)
                     .is_some_and(|start_ns| message.last_polled_ns < *start_ns)
@@ -55,7 +55,7 @@ impl FinalPolls {
                 findings.count("unseen", 1);
                 findings.doubt(|| {
                     format!(
-                        "the final polls did not return the acknowledged {}, which an earlier poll did, so the end of a log may be lost",
+                        "the final polls did not return {}, which an earlier poll did, so the end of a log may be lost",
                         logs.describe(number)
                     )
                 });
