@@ -514,6 +514,32 @@ fn an_indeterminate_update_that_was_read_must_remain() {
 }
 
 #[test]
+fn every_client_must_complete_a_final_read_after_the_updates() {
+    for (model, empty, all) in [(BuiltIn::Set, "[]", "[4]"), (BuiltIn::Counter, "0", "4")] {
+        let added =
+            op(1, "read", "nil", "ok", empty) + &op(2, "read", "nil", "ok", empty) + &ok(0, "add", "4");
+        for (reads, expected) in [
+            (&[(0, "ok"), (1, "info")][..], "unknown"),
+            (&[(1, "fail"), (0, "ok")], "unknown"),
+            (&[(1, "fail"), (1, "ok")], "valid"),
+            (&[(1, "info"), (11, "info"), (21, "ok")], "valid"),
+            (&[(0, "ok"), (1, "info"), (11, "info")], "unknown"),
+            (&[(1, "info"), (2, "info"), (11, "ok")], "unknown"),
+            (&[(2, "fail"), (1, "info"), (11, "ok"), (2, "ok")], "valid"),
+            (&[(1, "ok"), (1, "info"), (11, "info")], "valid"),
+        ] {
+            let text = String::from_iter(
+                reads
+                    .iter()
+                    .map(|(process, outcome)| final_read(*process, outcome, all)),
+            );
+            assert_eq!(verdict(model, &[&added, &text]), expected, "{model}: {reads:?}");
+        }
+        assert_eq!(verdict(model, &[&final_read(0, "ok", empty), &added]), "unknown");
+    }
+}
+
+#[test]
 fn an_indeterminate_dequeue_accounts_for_one_element() {
     let (sent, timeout) = (ok(0, "enqueue", "1") + &ok(0, "enqueue", "2"), |process| {
         info(process, "dequeue", "nil")

@@ -139,8 +139,15 @@ fn eventual(calls: &Calls, marks: &Marks, model: BuiltIn) -> RuleReport {
 }
 
 /// Holds a verdict against what the reads that count show: whether some is impossible, and whether one of the last lacks something.
-fn assert_verdict(report: &RuleReport, is_impossible: bool, is_marked: bool, lacks: &[bool], about: &Calls) {
-    let told = match (&report.verdict, is_impossible, is_marked) {
+fn assert_verdict(report: &RuleReport, is_impossible: bool, marks: &Marks, lacks: &[bool], about: &Calls) {
+    let updates = about
+        .calls
+        .iter()
+        .filter(|call| &*call.f != "read" && call.outcome != Outcome::Fail);
+    let last_update_ns = updates.map(|call| call.end_ns().unwrap_or(call.invoked_ns)).max();
+    let is_late = |call: &Call| marks.is_final(call) && last_update_ns < Some(call.invoked_ns);
+    let is_early = marks.has_finals() && !about.calls.iter().any(is_late);
+    let told = match (&report.verdict, is_impossible, marks.has_finals()) {
         (RuleVerdict::Unknown(why), false, _) if why.contains("converge") => {
             let reads = answers(about, "read");
             !lacks.contains(&true)
@@ -149,9 +156,9 @@ fn assert_verdict(report: &RuleReport, is_impossible: bool, is_marked: bool, lac
         }
         (RuleVerdict::Invalid(_), true, _) => true,
         (RuleVerdict::Invalid(_), false, true) => lacks.contains(&true),
-        (RuleVerdict::Unknown(_), false, true) => lacks.is_empty(),
+        (RuleVerdict::Unknown(_), false, true) => is_early && !lacks.contains(&true),
         (RuleVerdict::Unknown(_), false, false) => lacks.is_empty() || lacks.contains(&true),
-        (RuleVerdict::Valid, false, _) => !lacks.is_empty() && !lacks.contains(&true),
+        (RuleVerdict::Valid, false, _) => !is_early && !lacks.is_empty() && !lacks.contains(&true),
         _ => false,
     };
     assert!(told, "{lacks:?}: {report:?}{about:#?}");
@@ -209,7 +216,7 @@ fn a_set_has_in_the_end_what_was_acknowledged() {
             .into_iter()
             .any(|read| is_impossible(&calls, read));
         let report = eventual(&calls, &marks, BuiltIn::Set);
-        assert_verdict(&report, is_wrong, is_marked, &lacks, &calls);
+        assert_verdict(&report, is_wrong, &marks, &lacks, &calls);
         if copies == Copies::One {
             assert!(violation(&report).is_none(), "seed {seed}: {report:?}{calls:#?}");
         }
@@ -282,7 +289,7 @@ fn a_counter_has_in_the_end_what_was_acknowledged() {
                 "seed {seed}: {calls:#?}"
             );
         }
-        assert_verdict(&report, is_out, is_marked, &lacks, &calls);
+        assert_verdict(&report, is_out, &marks, &lacks, &calls);
         assert!(
             slack > 0 || violation(&report).is_none(),
             "seed {seed}: {report:?}{calls:#?}"

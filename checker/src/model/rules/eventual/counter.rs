@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use super::readers::Readers;
 use super::totals::{self, Limit, Totals};
 use super::{Finals, NOT_CONVERGED, NOT_FINAL, Read, interval, no_final_read};
 use crate::budget::Budget;
@@ -18,7 +19,9 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     let mut findings = Findings::new(&["acknowledged", "reads"], &["wrong-total", "impossible"]);
     let (calls, mut counters) = (whole.calls, Objects::<Counter>::default());
     let is_keyed = !calls.any(|call| added_to(call).is_none())?;
+    let mut readers = Readers::default();
     calls.each(|at, call| {
+        readers.note(whole.marks, call, &*call.f == "read");
         let Some((key, op)) = keyed_op(call, is_keyed).map_err(|why| BadCall::of(at, call, why))? else {
             return Ok(());
         };
@@ -54,6 +57,7 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
         }
         Ok(whole.budget.spend(0)?)
     })?;
+    readers.check(&mut findings);
     let objects = counters.list.len();
     for (key, mut counter) in counters.list {
         counter.check_finals(whole, key.as_ref(), &mut findings);
@@ -125,7 +129,7 @@ impl Counter {
     }
 
     fn check_finals(&mut self, whole: &Whole<'_, impl Source>, key: Option<&Datum>, findings: &mut Findings) {
-        if self.finals.reads.is_empty() {
+        if self.finals.settled.is_empty() {
             no_final_read(whole.marks, findings);
         }
         let mut added = Added::new(

@@ -8,6 +8,7 @@
 
 mod counter;
 mod queue;
+mod readers;
 mod set;
 mod totals;
 
@@ -86,7 +87,7 @@ impl<T> Finals<T> {
 /// Makes the verdict unknown, because no read shows the final state.
 fn no_final_read(marks: &Marks, findings: &mut Findings) {
     let which = match marks.has_finals() {
-        true => "no read marked as final completed",
+        true => "no final read that began after the last update completed",
         false => "no read began after the last update had returned",
     };
     findings.doubt(|| format!("{which}, so the final state is unknown"));

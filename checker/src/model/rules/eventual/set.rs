@@ -1,5 +1,6 @@
 //! A grow-only set. The first pass records the additions, and the second compares the reads with them.
 
+use super::readers::Readers;
 use super::{Finals, NOT_CONVERGED, NOT_FINAL, interval, no_final_read};
 use crate::call::{Call, Datum};
 use crate::model::lower::{BadCall, Symbols, answer, may_have_happened};
@@ -15,7 +16,9 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     let figures = ["added", "acknowledged", "recovered"];
     let mut findings = Findings::new(&figures, &["lost", "missing", "unexpected", "duplicated"]);
     let (mut sets, mut symbols, mut bytes) = (Objects::<Set>::default(), Symbols::new(), 0);
+    let mut readers = Readers::default();
     whole.calls.each(|at, call| {
+        readers.note(whole.marks, call, is_read(&call.f));
         let bad = |why| BadCall::of(at, call, why);
         if is_addition(&call.f) && may_have_happened(call) {
             let set = sets.entry(&call.key);
@@ -30,7 +33,9 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
         }
         Ok(whole.budget.spend(bytes)?)
     })?;
+    let is_complete = readers.check(&mut findings);
     for (_, set) in &mut sets.list {
+        set.is_complete = is_complete;
         set.finals.finish(whole.marks);
         set.find_due_reads();
     }
@@ -78,6 +83,8 @@ struct Set {
     elements: Table<(), Element>,
     finals: Finals<()>,
     is_broadcast: bool,
+    /// Whether every client completed its final reads.
+    is_complete: bool,
 }
 
 impl Set {
@@ -138,7 +145,7 @@ impl Set {
 
     fn report(&self, whole: &Whole<'_, impl Source>, key: Option<&Datum>, findings: &mut Findings) {
         let (reads, settled) = (&self.finals.reads, &self.finals.settled);
-        if reads.is_empty() {
+        if settled.is_empty() {
             no_final_read(whole.marks, findings);
         }
         let (mut added, mut acknowledged, mut recovered) = (0, 0, 0);
@@ -216,7 +223,7 @@ impl Set {
             let (who, element) = (whole.calls.who(observed), value(&whole.calls.call(add).argument));
             format!("{who} read {element}, but no later final read has it")
         };
-        if self.is_broadcast && whole.marks.has_finals() {
+        if self.is_broadcast && self.is_complete && whole.marks.has_finals() {
             let example = || Example::new([add, observed, last.at], reason()).on(key);
             findings.found_many("lost", vanished.len() as u64, example);
         } else {
