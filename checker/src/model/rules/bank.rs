@@ -47,6 +47,8 @@ struct Reads {
 #[derive(Default)]
 struct Bank {
     reads: u64,
+    /// Whether any read returned an account.
+    has_accounts: bool,
     by_total: FxHashMap<i128, Reads>,
     /// The last read with a total.
     last: Option<u32>,
@@ -64,6 +66,7 @@ fn check_banks(whole: &Whole<'_, impl Source>, may_overdraw: bool) -> Result<Rul
     whole.calls.each(|at, call| {
         let (bank, bad) = (banks.entry(&call.key), |why| BadCall::of(at, call, why));
         if let Some(balances) = read(call).map_err(bad)? {
+            bank.has_accounts |= entries(balances).next().is_some();
             bank.note(
                 at,
                 show(at, call, balances, accounts.as_ref(), &mut findings).map_err(bad)?,
@@ -82,6 +85,9 @@ fn check_banks(whole: &Whole<'_, impl Source>, may_overdraw: bool) -> Result<Rul
         findings.count("reads", bank.reads);
         if certain.is_none() && bank.reads == 1 {
             findings.warn(ONE_READ);
+        }
+        if bank.reads > 0 && !bank.has_accounts {
+            findings.warn("no read of some bank returned an account, so its total was not checked");
         }
         let Some(total) = certain.or_else(|| bank.usual_total()) else {
             continue;

@@ -9,6 +9,7 @@ use crate::model::why::value;
 
 pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["complete", "partial", "empty"], &["reversed"]);
+    let (mut has_reads, mut has_subkeys) = (false, false);
     for (at, call) in (0..).zip(&whole.calls.calls) {
         whole.budget.spend(0)?;
         let response = match (&*call.f, answer(call)) {
@@ -22,7 +23,9 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
         };
         let results =
             results.ok_or_else(|| BadCall::of(at, call, wrong_value(call, "[key [results]]", response)))?;
-        match results.iter().position(|result| **result != Datum::Nil) {
+        let first = results.iter().position(|result| **result != Datum::Nil);
+        (has_reads, has_subkeys) = (true, has_subkeys || first.is_some());
+        match first {
             None => findings.count("empty", 1),
             Some(first) if results[first..].contains(&&Datum::Nil) => findings.found("reversed", || {
                 let (who, found) = (&call.process, value(results[first]));
@@ -35,6 +38,9 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
             }),
             Some(first) => findings.count(if first == 0 { "complete" } else { "partial" }, 1),
         }
+    }
+    if has_reads && !has_subkeys {
+        findings.warn("no read found a subkey, so their order was not checked");
     }
     Ok(findings.report(1))
 }

@@ -596,3 +596,21 @@ fn an_impossible_empty_response_is_found_without_a_search() {
         }
     }
 }
+
+#[test]
+fn a_history_that_cannot_violate_its_rule_has_a_warning() {
+    let read = |value| op(1, "read", "nil", "ok", value).repeat(2);
+    let polled = poll(1, "1 [[0 :a]]");
+    for (model, weak, strong) in [
+        (BuiltIn::Bank, read("{}"), read("{:a 0}")),
+        (BuiltIn::Sequential, read("[1 [nil nil]]"), read("[1 [nil :a]]")),
+        (
+            BuiltIn::Kafka,
+            info(0, "send", "[[:send 1 :a]]") + &polled,
+            send(1, 0, ":a") + &polled,
+        ),
+    ] {
+        let warnings = |text: &str| report(model, &[text]).warnings.len();
+        assert_eq!((warnings(&weak), warnings(&strong)), (1, 0), "{model}");
+    }
+}

@@ -50,6 +50,7 @@ const KINDS: [&str; 10] = [
 struct Summary {
     has_subscriptions: bool,
     has_transactions: bool,
+    has_acknowledgements: bool,
     /// Whether some call both sends and polls.
     has_mixed_calls: bool,
     /// The end of the last send that did not fail, or its start if it has none.
@@ -63,6 +64,7 @@ impl Summary {
             .filter(|step| matches!(step, Step::Send { .. }))
             .count();
         self.has_subscriptions |= &*call.f == "subscribe";
+        self.has_acknowledgements |= sends > 0 && call.outcome == Outcome::Ok;
         self.has_transactions |= steps.len() > 1;
         self.has_mixed_calls |= (1..steps.len()).contains(&sends);
         if sends > 0 && call.outcome != Outcome::Fail {
@@ -113,6 +115,9 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     final_polls.report(&mut logs, &mut findings);
     if summary.has_transactions {
         findings.warn("cycles with write-write dependencies (G0) were not checked, because Kafka interleaves the sends of transactions");
+    }
+    if !summary.has_acknowledgements {
+        findings.warn("no send was acknowledged, so no message had to be delivered");
     }
     Ok(findings.report(logs.count()))
 }
