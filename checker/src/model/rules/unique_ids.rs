@@ -48,7 +48,12 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     if let Some((id, (times, shown))) = most_frequent {
         // Each ID counts once, regardless of how often it occurred.
         findings.found_many("duplicated", candidates.len() as u64, || {
-            let who: Vec<String> = shown.iter().map(|at| whole.calls.who(*at)).collect();
+            let who = |at: &u32| {
+                let call = whole.calls.call(*at);
+                let key = call.key.as_ref().map(|key| format!(" on key {}", value(key)));
+                format!("process {}{}", call.process, key.unwrap_or_default())
+            };
+            let who: Vec<String> = shown.iter().map(who).collect();
             let more = match times - shown.len() {
                 0 => String::new(),
                 more => format!(" and {more} more"),

@@ -614,3 +614,18 @@ fn a_history_that_cannot_violate_its_rule_has_a_warning() {
         assert_eq!((warnings(&weak), warnings(&strong)), (1, 0), "{model}");
     }
 }
+
+#[test]
+fn a_duplicate_id_names_each_of_its_keys() {
+    let generate = |key| op(key, "generate", &format!("nil :key {key}"), "ok", "7");
+    let RuleVerdict::Invalid(found) = report(BuiltIn::UniqueIds, &[&generate(1), &generate(2)]).verdict
+    else {
+        panic!("IDs are unique across keys")
+    };
+    assert!(
+        found
+            .counterexample
+            .reason
+            .ends_with("process 1 on key 1, process 2 on key 2")
+    );
+}
