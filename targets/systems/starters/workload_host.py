@@ -17,7 +17,7 @@ import sys
 import time
 import traceback
 from collections import OrderedDict, deque
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Collection, Generator, Iterator
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
@@ -199,26 +199,51 @@ def identity(value: Any, is_ordered: bool) -> Any:
     return canonical(value)
 
 
+class RecordedSet(list):  # type: ignore[type-arg]
+    """The elements of a set in a history, which need not be hashable."""
+
+
+def from_typed(value: Any) -> Any:
+    """Decodes a `typed_result`."""
+    if isinstance(value, list):
+        return [from_typed(item) for item in value]
+    if not isinstance(value, dict):
+        return value
+    if "map" in value:
+        return {key: from_typed(item) for key, item in value["map"].items()}
+    return Decimal(value["decimal"]) if "decimal" in value else RecordedSet(from_typed(value["set"]))
+
+
+def has_elements(result: Collection[Any], recorded: list[Any]) -> bool:
+    """Whether a result has exactly the recorded elements, in any order."""
+    rest: set[Any] | list[Any]
+    try:
+        rest = set(result)
+    except TypeError:
+        rest = list(result)
+    for item in recorded:
+        is_plain = isinstance(item, SCALARS) and item in rest
+        found = item if is_plain else next((own for own in rest if is_recorded_as(own, item)), UNKNOWN)
+        if found is UNKNOWN:
+            return False
+        rest.remove(found)
+    return len(result) == len(recorded)
+
+
 def is_recorded_as(result: Any, recorded: Any) -> bool:
     """Whether a result equals a JSON value, which has lists for tuples and sets, and strings for keys."""
     if result == recorded:
         return True
-    if isinstance(result, (tuple, list, deque)) and isinstance(recorded, list):
+    if isinstance(result, (tuple, list, deque, set, frozenset)) and isinstance(recorded, list):
+        if isinstance(result, (set, frozenset)) or isinstance(recorded, RecordedSet):
+            return has_elements(result, recorded)
         return len(result) == len(recorded) and all(map(is_recorded_as, result, recorded))
-    if isinstance(result, (set, frozenset)) and isinstance(recorded, list):
-        rest = set(result)
-        for item in recorded:
-            is_plain = isinstance(item, SCALARS) and item in rest
-            found = item if is_plain else next((own for own in rest if is_recorded_as(own, item)), UNKNOWN)
-            if found is UNKNOWN:
-                return False
-            rest.remove(found)
-        return not rest
     if isinstance(result, dict) and isinstance(recorded, dict):
         named = {key if isinstance(key, str) else json.dumps(key): item for key, item in result.items()}
         return named.keys() == recorded.keys() and all(is_recorded_as(named[key], recorded[key]) for key in named)
-    if isinstance(result, (Decimal, Fraction)):
-        return bool(float(result) == recorded)
+    # An exact number is rounded only if the other one was.
+    if isinstance(result, (Decimal, Fraction, float)) and isinstance(recorded, (Decimal, float)):
+        return (isinstance(result, float) or isinstance(recorded, float)) and float(result) == float(recorded)
     return result is UNKNOWN and recorded is None
 
 
@@ -390,9 +415,10 @@ class Model:
         if self.has_merged != had_merged:
             # The earlier transitions were not compared with those of reordered states.
             return self.forget_states()
+        recorded = from_typed(op["typed_result"]) if "typed_result" in op else op.get("result")
         return {
             "outcomes": named,
-            "matches": ["result" not in op or is_recorded_as(result, op["result"]) for _, result in outcomes],
+            "matches": ["result" not in op or is_recorded_as(result, recorded) for _, result in outcomes],
         }
 
     def forget_states(self) -> Message:

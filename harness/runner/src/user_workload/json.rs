@@ -1,5 +1,7 @@
 //! Operations as a workload's program receives them.
 
+use std::collections::BTreeMap;
+
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 use splitbrain_checker::call::{Call, Datum};
@@ -16,6 +18,9 @@ pub(super) struct Op<'a> {
     key: Option<Json<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) result: Option<Json<'a>>,
+    /// The result again, if it contains a set or a decimal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    typed_result: Option<Typed<'a>>,
 }
 
 impl<'a> Op<'a> {
@@ -26,6 +31,9 @@ impl<'a> Op<'a> {
             process: with_process.then_some(Json(&call.process)),
             key: call.key.as_ref().map(Json),
             result: (call.outcome == Outcome::Ok).then(|| Json(call.answer.as_ref().unwrap_or(&Datum::Nil))),
+            typed_result: (call.answer.as_ref())
+                .filter(|answer| call.outcome == Outcome::Ok && needs_types(answer))
+                .map(Typed),
         }
     }
 }
@@ -43,7 +51,10 @@ pub(super) struct Event<'a> {
 impl<'a> Event<'a> {
     pub(super) fn new(call: &'a Call) -> Self {
         Self {
-            op: Op::new(call, true),
+            op: Op {
+                typed_result: None,
+                ..Op::new(call, true)
+            },
             start_ns: call.invoked_ns,
             end_ns: call.end_ns(),
             outcome: match call.outcome {
@@ -100,10 +111,45 @@ impl Serialize for Json<'_> {
             Datum::Vector(items) | Datum::List(items) => serializer.collect_seq(items.iter().map(Json)),
             Datum::Set(items) => serializer.collect_seq(items.iter().map(Json)),
             Datum::Map(entries) => {
-                let name = |key: &Datum| key.as_name().map_or_else(|| key.to_string(), str::to_owned);
                 serializer.collect_map(entries.iter().map(|(key, value)| (name(key), Json(value))))
             }
             Datum::Tagged(_, value) => Json(value).serialize(serializer),
+        }
+    }
+}
+
+fn name(key: &Datum) -> String {
+    key.as_name().map_or_else(|| key.to_string(), str::to_owned)
+}
+
+/// Like [`Json`], but each set, decimal and map is an object whose only key names its type.
+struct Typed<'a>(&'a Datum);
+
+fn needs_types(datum: &Datum) -> bool {
+    match datum {
+        Datum::Set(_) => true,
+        Datum::Number(text) => text.ends_with('M'),
+        Datum::Vector(items) | Datum::List(items) => items.iter().any(needs_types),
+        Datum::Map(entries) => entries.iter().any(|(_, value)| needs_types(value)),
+        Datum::Tagged(_, value) => needs_types(value),
+        _ => false,
+    }
+}
+
+impl Serialize for Typed<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Datum::Set(items) => serializer.collect_map([("set", Vec::from_iter(items.iter().map(Typed)))]),
+            Datum::Number(text) if text.ends_with('M') => {
+                serializer.collect_map([("decimal", text.trim_end_matches('M'))])
+            }
+            Datum::Vector(items) | Datum::List(items) => serializer.collect_seq(items.iter().map(Typed)),
+            Datum::Map(entries) => {
+                let entries = entries.iter().map(|(key, value)| (name(key), Typed(value)));
+                serializer.collect_map([("map", entries.collect::<BTreeMap<_, _>>())])
+            }
+            Datum::Tagged(_, value) => Typed(value).serialize(serializer),
+            _ => Json(self.0).serialize(serializer),
         }
     }
 }

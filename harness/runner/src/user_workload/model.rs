@@ -60,9 +60,15 @@ pub(super) fn model_error(why: String) -> BadCall {
 
 impl Session {
     pub(super) fn start(launch: &Launch) -> Result<Self, BadCall> {
+        // Otherwise the order of a Python set of strings, and with it the verdict, may differ between checks.
+        let mut seeded = launch.clone();
+        seeded
+            .task
+            .env
+            .insert(0, ("PYTHONHASHSEED".to_owned(), "0".to_owned()));
         Ok(Self {
             launch: launch.clone(),
-            process: Process::start(launch).map_err(model_error)?,
+            process: Process::start(&seeded).map_err(model_error)?,
             transitions: Transitions::default(),
             is_interrupted: false,
         })
