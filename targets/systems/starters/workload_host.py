@@ -17,7 +17,7 @@ import sys
 import time
 import traceback
 from collections import OrderedDict, deque
-from collections.abc import Callable, Collection, Generator, Iterator
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator
 from decimal import Decimal
 from enum import Enum
 from fractions import Fraction
@@ -34,6 +34,7 @@ LONG_NUMBER = re.compile(r"\d{19}")
 REPEATED_CHECK_SECONDS_MAX = 0.1
 # Each rotation of a dictionary costs another call of `step`.
 ROTATED_ITEMS_MAX = 6
+NOT_JSON = "cannot be compared with JSON; return finite numbers, strings, lists, and dictionaries with simple keys"
 
 
 class WorkloadError(Exception):
@@ -239,7 +240,7 @@ def is_recorded_as(result: Any, recorded: Any) -> bool:
             return has_elements(result, recorded)
         return len(result) == len(recorded) and all(map(is_recorded_as, result, recorded))
     if isinstance(result, dict) and isinstance(recorded, dict):
-        named = {key if isinstance(key, str) else json.dumps(key): item for key, item in result.items()}
+        named = {key if isinstance(key, str) else json.dumps(key, default=repr): it for key, it in result.items()}
         return named.keys() == recorded.keys() and all(is_recorded_as(named[key], recorded[key]) for key in named)
     # An exact number is rounded only if the other one was.
     if isinstance(result, (Decimal, Fraction, float)) and isinstance(recorded, (Decimal, float)):
@@ -428,17 +429,25 @@ class Model:
     def check(self, history: list[Message]) -> Message:
         check, ops = self.workload.check, tuple(Op(**op, position=index) for index, op in enumerate(history))
         arguments, started = repr(history), time.monotonic()
-        violation = check(ops)
+        violation = self.violation(ops)
         is_repeated = time.monotonic() - started < REPEATED_CHECK_SECONDS_MAX
         if repr(history) != arguments:
             raise misuse(check, "it modified the history; work on a copy instead")
-        if is_repeated and violation != check(ops):
+        if is_repeated and violation != self.violation(ops):
             raise misuse(check, "it is not deterministic; make its result depend only on the history")
-        if violation is None:
-            return {}
-        if not isinstance(violation, splitbrain.Violation) or not violation.ops:
-            raise misuse(check, f"it returned {violation!r}; return None, or a Violation with at least one operation")
-        return {"violation": {"reason": violation.reason, "ops": [op.position for op in violation.ops]}}
+        return {} if violation is None else {"violation": violation}
+
+    def violation(self, history: tuple[Op, ...]) -> Message | None:
+        check = self.workload.check
+        found = check(history)
+        if found is None:
+            return None
+        if isinstance(found, GeneratorType):
+            raise misuse(check, "it returned a generator; return the first Violation instead of yielding it")
+        ops = list(found.ops) if isinstance(found, splitbrain.Violation) and isinstance(found.ops, Iterable) else []
+        if not ops or not all(isinstance(op, Op) for op in ops):
+            raise misuse(check, f"it returned {found!r}; return None, or a Violation with a nonempty list of operations")
+        return {"reason": found.reason, "ops": [op.position for op in ops]}
 
 
 def serve_model(path: str) -> None:
@@ -454,7 +463,13 @@ def serve_model(path: str) -> None:
         try:
             model = model or Model(load(path))
             fields = getattr(model, request.pop("type"))(**request)
-            response = encode(fields)
+            try:
+                response = encode(fields)
+            except (TypeError, ValueError):
+                if "matches" not in fields:
+                    raise
+                results = [result for _, result in fields["outcomes"]]
+                raise misuse(model.workload.step, f"its results {results} {NOT_JSON}") from None
             if LONG_NUMBER.search(response):
                 # The results of a step were already compared, and are only displayed.
                 if "matches" in fields:

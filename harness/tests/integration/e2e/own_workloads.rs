@@ -89,6 +89,7 @@ fn an_error_of_the_model_has_a_traceback_and_no_verdict() {
     let cases = [
         ("raise KeyError('lost')", "KeyError"),
         ("return state, op.start_ns", "available only in"),
+        ("return state, {(1, 2): 3}", "cannot be compared with JSON"),
         ("state.append(1); return state, None", "modified its arguments"),
         ("return state, __import__('random').random()", "not deterministic"),
     ];
@@ -123,6 +124,29 @@ fn a_model_that_would_give_a_wrong_verdict_is_rejected() {
     ] {
         workspace.write("model.py", model);
         let output = workspace.expect("check --model model.py history.edn", 2);
+        assert_contains(&Vec::from_iter(output.split_whitespace()).join(" "), &[expected]);
+    }
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn a_wrong_result_of_check_is_named() {
+    let workspace = Workspace::new();
+    workspace.write("history.edn", &counter_history(1));
+    for (body, code, expected) in [
+        ("yield Violation('wrong sum', history)", 2, "instead of yielding"),
+        (
+            "return Violation('wrong sum', history[0])",
+            2,
+            "list of operations",
+        ),
+        ("return Violation('wrong sum', iter(history))", 1, "wrong sum"),
+    ] {
+        workspace.write(
+            "model.py",
+            &format!("from splitbrain import Violation\ndef check(history): {body}\n"),
+        );
+        let output = workspace.expect("check --model model.py history.edn", code);
         assert_contains(&Vec::from_iter(output.split_whitespace()).join(" "), &[expected]);
     }
 }
