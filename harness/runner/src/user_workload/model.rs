@@ -89,11 +89,23 @@ impl Session {
                 self.is_interrupted = true;
                 Ok(Verdict::Unknown(why))
             }
-            Stop::Limit => Ok(Verdict::Unknown(
-                "the search reached its time or memory limit; raise --check-time-limit, lower --rate, or define `partition`"
-                    .to_owned(),
+            Stop::Limit => {
+                let mut why =
+                    "the search reached its time or memory limit; raise --check-time-limit".to_owned();
+                why += if self.launch.is_of_run() {
+                    ", or lower --rate"
+                } else {
+                    " or --memory-limit"
+                };
+                if !self.process.description.partitioned {
+                    why += ", or define `partition`";
+                }
+                Ok(Verdict::Unknown(why))
+            }
+            Stop::Restart(_) => Err(model_error(
+                self.process
+                    .error("it keeps restarting the search; send `restart` at most three times"),
             )),
-            Stop::Restart(_) => Err(model_error(self.process.error("it keeps restarting the search; send `restart` at most three times"))),
         })
     }
 
