@@ -13,7 +13,7 @@ mod search;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use splitbrain_checker::call::Call;
 use splitbrain_checker::linearizable::Options;
@@ -40,6 +40,8 @@ pub(crate) struct Program {
     launch: Option<Launch>,
     /// The names of the read-only operations.
     pub(crate) reads: BTreeSet<String>,
+    /// The same according to the running model. For `check --model`, they are unknown until it starts.
+    described_reads: OnceLock<BTreeSet<String>>,
     is_sequential: bool,
     /// Whether the run has final operations that are not complete.
     awaits_final: AtomicBool,
@@ -53,6 +55,7 @@ impl Program {
             name: name.to_owned().leak(),
             launch,
             reads,
+            described_reads: OnceLock::new(),
             is_sequential: false,
             awaits_final: AtomicBool::new(false),
             session: Mutex::new(None),
@@ -174,7 +177,7 @@ impl Checker for Program {
     }
 
     fn effect(&self, call: &Call) -> Option<Effect> {
-        Some(effect(&self.reads, &call.f))
+        Some(effect(self.described_reads.get().unwrap_or(&self.reads), &call.f))
     }
 
     fn check(&self, calls: &[Call], limits: &Options) -> std::result::Result<Verdict, BadCall> {
@@ -183,10 +186,9 @@ impl Checker for Program {
         };
         let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
         let running = session.get_or_insert_with(|| Session::start(launch));
-        let verdict = running
-            .as_mut()
-            .map_err(|error| error.clone())?
-            .check(calls, limits);
+        let running = running.as_mut().map_err(|error| error.clone())?;
+        self.described_reads.get_or_init(|| running.reads().clone());
+        let verdict = running.check(calls, limits);
         // A rule about the whole history may rely on the final operations, as one about a drained queue does.
         let is_premature = !self.is_sequential && self.awaits_final.load(Ordering::Relaxed);
         let verdict = verdict.map(|verdict| match verdict {

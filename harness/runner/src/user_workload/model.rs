@@ -74,6 +74,11 @@ impl Session {
         })
     }
 
+    /// The names of the read-only operations.
+    pub(super) fn reads(&self) -> &BTreeSet<String> {
+        &self.process.description.reads
+    }
+
     pub(super) fn check(&mut self, calls: &[Call], limits: &Options) -> Result<Verdict, BadCall> {
         if self.is_interrupted {
             *self = Self::start(&self.launch)?;
