@@ -5,7 +5,7 @@ use rustc_hash::FxHashSet;
 
 use super::keys::{asks, is_empty, is_steps};
 use crate::call::{Call, CallError, Datum, short};
-use crate::history::{Outcome, Problem};
+use crate::history::Outcome;
 
 /// The fix for a contradicting value.
 const FIX_VALUE: &str = "repeat the value of the invocation, or complete with nil; if only the completion knows the value, invoke with nil";
@@ -13,15 +13,13 @@ const FIX_EFFECT: &str =
     "record an op that had no effect as `:fail`, and complete any other with the value of its invocation";
 const FIX_TXN: &str =
     "the completion must have the same steps as the invocation, with the values that the reads returned";
-
-const UNKNOWN_VALUE: &str = "the value of this indeterminate update is unknown, and may explain a read that no other update \
-    does; invoke it with its value";
+const FIX_UNKNOWN: &str = "a read may have returned what it wrote, so invoke it with its value";
 
 /// Matching reordered steps takes quadratic time.
 const REORDERED_MAX: usize = 1000;
 
 /// Settles every call, and checks what only the whole history shows. An error includes the index of its event.
-pub(super) fn settle_all(calls: &mut [Call]) -> Result<(), (u64, Problem)> {
+pub(super) fn settle_all(calls: &mut [Call]) -> Result<(), (u64, CallError)> {
     let is_set_read = |call: &Call| {
         matches!(&*call.f, "read" | "read-all") && result(call).is_some_and(|all| all.elements().is_some())
     };
@@ -30,7 +28,7 @@ pub(super) fn settle_all(calls: &mut [Call]) -> Result<(), (u64, Problem)> {
     for call in calls.iter_mut() {
         let event = call.events.1.unwrap_or(call.events.0);
         let was_open = written(call).any(|value| *value == Datum::Nil);
-        settle(call).map_err(|error| (event, Problem::Call(error)))?;
+        settle(call).map_err(|error| (event, error))?;
         // The `add` of a counter may return the new total instead.
         if has_sets
             && is_set_update(&call.f)
@@ -39,10 +37,7 @@ pub(super) fn settle_all(calls: &mut [Call]) -> Result<(), (u64, Problem)> {
             && *answer != call.argument
             && is_of_one_kind(&call.argument, answer)
         {
-            return Err((
-                event,
-                Problem::Call(contradiction(&invocation(call), answer, FIX_VALUE)),
-            ));
+            return Err((event, contradiction(&invocation(call), answer, FIX_VALUE)));
         }
         if was_open {
             let is_open = written(call).any(|value| *value == Datum::Nil);
@@ -51,7 +46,14 @@ pub(super) fn settle_all(calls: &mut [Call]) -> Result<(), (u64, Problem)> {
         }
     }
     match unknown.filter(|_| is_any_filled && has_unwritten_result(calls)) {
-        Some(event) => Err((event, Problem::Shape(UNKNOWN_VALUE.to_owned()))),
+        Some(event) => Err((
+            event,
+            contradiction(
+                "an indeterminate update without a value",
+                &Datum::Nil,
+                FIX_UNKNOWN,
+            ),
+        )),
         None => Ok(()),
     }
 }
@@ -78,8 +80,14 @@ pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
         }
         // Some clients answer whether the compare succeeded.
         "cas" if *answer == Datum::Bool(false) => call.outcome = Outcome::Fail,
-        // A row count, or the value that it found. Only 1 is taken as a success.
-        "cas" if answer.as_int().is_some_and(|number| number != 1) => {
+        // A row count other than 1, or a value that it neither expected nor wrote.
+        "cas"
+            if answer.as_int().is_some_and(|number| number != 1)
+                && call
+                    .argument
+                    .as_sequence()
+                    .is_none_or(|values| !values.contains(answer)) =>
+        {
             return Err(contradiction(&invocation(call), answer, FIX_EFFECT));
         }
         f if *answer == Datum::Bool(false)

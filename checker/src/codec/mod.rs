@@ -415,8 +415,7 @@ impl Collector {
         if !self.is_verbatim {
             name_transactions(&mut calls.calls);
             versions = keys::split(&mut calls).map_err(misplaced)?;
-            complete::settle_all(&mut calls.calls)
-                .map_err(|(event, problem)| (self.line_of(event), problem))?;
+            complete::settle_all(&mut calls.calls).map_err(misplaced)?;
         }
         if !self.is_verbatim && calls.calls.iter().any(complete::returns_count) {
             notes.push("the numbers that its updates returned are not checked; only reads are".to_owned());

@@ -431,7 +431,7 @@ fn an_update_of_an_unknown_value_is_rejected_if_a_read_may_have_seen_it() {
     };
     let error = read(&text("nil", "4"), Format::JepsenEdn).unwrap_err();
     assert!(
-        error.starts_with("h:4: ") && error.contains("is unknown"),
+        error.starts_with("h:4: ") && error.contains("without a value"),
         "{error}"
     );
     assert!(holds(&calls(&text("nil", "3"), Format::JepsenEdn)));
