@@ -4,7 +4,8 @@
 //! A finite history can refute that only with reads that are marked as final (`:final? true`, as Maelstrom writes
 //! them). These must show every update that was acknowledged before they began. If no read is marked, the last read of
 //! each process is used, provided that it began after the last update. An update that such a read lacks may still
-//! arrive, so the verdict is unknown. A value that no update can have produced is a violation in any read.
+//! arrive, so the verdict is unknown. A value that no update can have produced is a violation in any read. An
+//! indeterminate update must remain once it was read, and every client must complete a final read.
 
 mod counter;
 mod queue;
