@@ -204,6 +204,7 @@ impl Model {
                 .as_ref()
                 .and_then(Datum::elements)
                 .is_some_and(|steps| steps.iter().any(is_read)),
+            (Self::Custom(checker), _) => checker.effect(call) != Some(crate::ops::Effect::Writes),
             (_, f) => !blind.contains(&f),
         }
     }

@@ -8,6 +8,8 @@ use crate::workload::Model;
 /// What is wrong with a verdict on a history in which no op saw anything.
 const NOTHING_READ: &str =
     "nothing was read: no op returned a result that could have been wrong, so this verdict is weak evidence";
+const NO_DECLARED_READ: &str =
+    "nothing was read by an op that the model declares as a read, so this verdict may be weak evidence";
 /// The same where some cas were answered.
 const ONLY_CAS: &str = "no read completed: only cas results could have been wrong, so this verdict is weaker evidence than \
      usual";
@@ -26,7 +28,13 @@ pub(super) fn of_registers(history: &History) -> Option<&'static str> {
 
 /// What is wrong with a verdict on calls that are valid; `None` if something was read.
 pub(super) fn of_calls(calls: &Calls, model: Model) -> Option<&'static str> {
-    unless(calls.calls.iter().any(|call| model.observes(call)))
+    let weakness = unless(calls.calls.iter().any(|call| model.observes(call)))?;
+    // Its other operations may have returned results that were checked.
+    Some(if matches!(model, Model::Custom(_)) {
+        NO_DECLARED_READ
+    } else {
+        weakness
+    })
 }
 
 /// What is wrong with a verdict, unless somebody was told something.
