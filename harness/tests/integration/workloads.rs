@@ -392,7 +392,7 @@ fn what_cannot_be_judged_is_refused_by_name() {
     refused(
         &["--consistency=eventual"],
         &generate,
-        "`eventual` applies only to sets, counters and queues",
+        "`eventual` applies only to sets, counters and",
     );
     refused(&["--consistency=session"], &generate, "has its own rule");
     refused(

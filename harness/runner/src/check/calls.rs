@@ -57,7 +57,8 @@ pub fn native_model(parsed: &Parsed, asked: Option<Model>, file: &Path) -> Resul
         Some(Model::BuiltIn(BuiltIn::CasRegister)) => Ok(BuiltIn::CasRegister),
         Some(Model::BuiltIn(BuiltIn::Register)) if !has_cas => Ok(BuiltIn::Register),
         Some(model) => Err(Failure::Usage(format!(
-            "contradiction: {} contains registers{} and cannot be checked as `{model}`",
+            "contradiction: {} contains registers{} and cannot be checked as `{model}`; omit --model, or first convert it \
+             with `splitbrain export --to jepsen-edn`",
             file.display(),
             if has_cas { " with cas" } else { "" }
         ))),

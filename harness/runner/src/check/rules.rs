@@ -59,7 +59,7 @@ pub fn judge(
         (false, false) => return Ok(None),
         (true, _) if !model.is_eventual() => {
             return usage(format!(
-                "`{EVENTUAL}` applies only to sets, counters and queues, but {} is checked as `{model}`; \
+                "`{EVENTUAL}` applies only to sets, counters and `--model queue`, but {} is checked as `{model}`; \
                  omit --consistency",
                 file.display()
             ));
