@@ -5,20 +5,46 @@
 const MESSAGE_CHARS_MAX: usize = 2_000;
 /// The words in the timestamps of log lines.
 const DATE_WORDS: &str = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM";
+/// What replaces a number or a date.
+const PLACEHOLDER: &str = "N";
+/// The characters that can precede and follow a path.
+const PATH_DELIMITERS: &str = " \"'`()[]{}<>=,;:";
 
-/// A message without secrets, numbers and dates, so that it is the same in every run.
+/// A message without secrets, numbers, dates, directories and padding, so that it is the same in every run.
 pub(crate) fn normalized(message: &str) -> String {
-    let mut normalized = String::new();
     // A secret would no longer be recognized afterward.
-    for piece in splitbrain_drivers::secrets::redact(message).split_inclusive(|c: char| !c.is_alphanumeric())
-    {
+    let text = without_numbers(&splitbrain_drivers::secrets::redact(message));
+    let text = Vec::from_iter(text.split_whitespace()).join(" ");
+    let text = text.replace("[ ", "[").replace(" ]", "]");
+    let pieces = text.split_inclusive(|c: char| PATH_DELIMITERS.contains(c));
+    let text: String = pieces.map(without_directories).collect();
+    format!("{text:.MESSAGE_CHARS_MAX$}")
+}
+
+fn without_numbers(message: &str) -> String {
+    let mut text = String::new();
+    for piece in message.split_inclusive(|c: char| !c.is_alphanumeric()) {
         let word = piece.trim_end_matches(|c: char| !c.is_alphanumeric());
         let varies =
             word.contains(|c: char| c.is_ascii_digit()) || DATE_WORDS.split(' ').any(|it| it == word);
-        normalized += if varies { "N" } else { word };
-        normalized += &piece[word.len()..];
+        text += if varies { PLACEHOLDER } else { word };
+        text += &piece[word.len()..];
     }
-    format!("{normalized:.MESSAGE_CHARS_MAX$}")
+    text
+}
+
+/// Shortens an absolute path to its last component that has a name, and the numbers after it. The directories of the data
+/// and of the checkout differ between runs.
+fn without_directories(piece: &str) -> String {
+    let is_path = piece.starts_with("///") || piece.starts_with('/') && !piece.starts_with("//");
+    let has_name = |at: &usize| {
+        let mut words = piece[*at..].split(|c: char| !c.is_alphanumeric());
+        words.any(|word| !word.is_empty() && word != PLACEHOLDER)
+    };
+    match piece.rmatch_indices('/').map(|(at, _)| at).find(has_name) {
+        Some(at) if is_path => format!("...{}", &piece[at..]),
+        _ => piece.to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -30,5 +56,24 @@ mod tests {
         let line = |text: &str| normalized(&format!("{}{text}", "logger=storage ".repeat(40)));
         assert_ne!(line("disk is slow"), line("log is corrupt"));
         assert_eq!(line("lost entry 7"), line("lost entry 1024"));
+    }
+
+    #[test]
+    fn directories_and_padding_do_not_distinguish_messages() {
+        for (message, expected) in [
+            ("bad crc in /store/runs/a/n1/log", "bad crc in .../log"),
+            ("open(\"/bugs/b/004.sst\"): denied", "open(\".../N.sst\"): denied"),
+            ("/tmp/tree/src/log.c:12: failed", ".../log.c:N: failed"),
+            ("dir=/store/snapshots/0017", "dir=.../snapshots/N"),
+            ("at file:///app/log.js", "at file:.../log.js"),
+            ("E     98 [  7] [WARN ]", "E N [N] [WARN]"),
+            ("src/log.rs: read/write", "src/log.rs: read/write"),
+            (
+                "http://peer/raft/vote /10.0.0.1",
+                "http://peer/raft/vote /N.N.N.N",
+            ),
+        ] {
+            assert_eq!(normalized(message), expected);
+        }
     }
 }
