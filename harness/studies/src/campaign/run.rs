@@ -230,8 +230,7 @@ impl<'a, 'b> Campaign<'a, 'b> {
             .arg("--store")
             .arg(self.folder.store(unit))
             .args(self.tracker.builds.label_option());
-        if unit.is_search && unit.mutant.is_none() {
-            // A known bug must not end the search for new ones.
+        if keeps_going(unit) {
             command.arg("--keep-going");
         }
         match unit.is_search {
@@ -255,6 +254,10 @@ impl<'a, 'b> Campaign<'a, 'b> {
     /// since what it found might not be found again.
     fn adopt(&mut self, unit: &Unit) -> Result<bool> {
         let latest = self.folder.store(unit).join("latest");
+        if keeps_going(unit) && latest.exists() {
+            // That is only the latest finding, and does not show that the hunt used its budget.
+            return self.leave_unfinished(unit, None).map(|()| false);
+        }
         let Some(results) = results_in(&latest).filter(may_be_adopted) else {
             return Ok(false);
         };
@@ -274,6 +277,14 @@ impl<'a, 'b> Campaign<'a, 'b> {
         Ok(true)
     }
 
+    /// Keeps the findings of an interrupted hunt, but stores no record, so that it runs again.
+    fn leave_unfinished(&mut self, unit: &Unit, results: Option<&RunResults>) -> Result<()> {
+        self.tracker.add_unfinished_hunt(unit, results)?;
+        // The link is missing if the hunt found nothing.
+        let _ = fs::remove_file(self.folder.store(unit).join("latest"));
+        Ok(())
+    }
+
     /// Keeps what a child found. Not if it was cut short, unless it found a violation: that is one however short the run.
     fn keep(&mut self, ended: Running, child: &Finished) -> Result<()> {
         let unit = &self.plan.units[ended.place];
@@ -287,7 +298,9 @@ impl<'a, 'b> Campaign<'a, 'b> {
             Some(results) if !is_host_failure(results) => was_interrupted(results) || is_shutdown(results),
             _ => child.was_interrupted,
         };
-        if was_cut_short {
+        let is_unfinished_hunt =
+            keeps_going(unit) && (child.was_interrupted || results.as_ref().is_some_and(|it| it.interrupted));
+        if was_cut_short && !is_unfinished_hunt {
             if let Some(results) = &results {
                 // The signal may have ended the node, but the crash may also be real.
                 let run = self.folder.store(unit).join("latest");
@@ -305,6 +318,9 @@ impl<'a, 'b> Campaign<'a, 'b> {
             }
             let _ = fs::remove_file(latest);
             return Err(failure);
+        }
+        if is_unfinished_hunt {
+            return self.leave_unfinished(unit, results.as_ref());
         }
         if verdict.is_none_or(|verdict| verdict == RunVerdict::HarnessError) {
             // Where the disk is full, that is what failed, not the unit.
@@ -392,6 +408,11 @@ impl<'a, 'b> Campaign<'a, 'b> {
         self.progress
             .tell(self.executor.running(), self.queue.len(), &estimate);
     }
+}
+
+/// Whether a unit is a hunt that continues past its findings. A known bug must not end the search for new ones.
+fn keeps_going(unit: &Unit) -> bool {
+    unit.is_search && unit.mutant.is_none()
 }
 
 /// Whether a unit is to be run, after what it has found.

@@ -2,9 +2,10 @@
 
 use std::fs;
 
+use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::support::{Workspace, assert_contains, finish, repository, said};
+use crate::support::{Workspace, assert_contains, finish, repository, said, signal, wait_until};
 
 const CAMPAIGN: &str = "name = 'tiny'
 [[matrix]]
@@ -188,4 +189,21 @@ fn a_bug_does_not_hide_the_bug_of_another_fault_in_its_test() {
     );
     faults.sort();
     assert_eq!(faults, [r#"["kill"]"#, r#"["pause"]"#]);
+}
+
+#[test]
+#[ignore = "needs Python; run make test-systems"]
+fn an_interrupted_hunt_keeps_its_bug_and_is_not_finished() {
+    let workspace = store();
+    let campaign = "name = 'store'\n[[hunt]]\nsystems = ['store.toml']\nnemesis = ['pause']\nbudget = '10m'";
+    workspace.write("campaign.toml", campaign);
+    workspace.write("commit", "alarm");
+    workspace.expect("campaign plan campaign.toml -o nights/a", 0);
+    let child = workspace.command("campaign run nights/a").spawn().unwrap();
+    wait_until("the hunt has a finding", || {
+        let mut stores = fs::read_dir(workspace.path("nights/a/runs")).unwrap();
+        stores.any(|it| it.unwrap().path().join("latest").exists())
+    });
+    signal(&child, Signal::SIGTERM);
+    assert_contains(&finish(child, 1), &["0 of 1 run finished", "out of step"]);
 }

@@ -98,12 +98,32 @@ impl<'a> Tonight<'a> {
         for error in &results.assessment.errors {
             Event::Error(format!("{}: {error}", title(unit))).store(self.directory)?;
         }
-        let store = self.directory.store(unit);
-        if !unit.is_search {
-            return self.add_run(unit, results, &store.join("latest"));
+        match unit.is_search {
+            true => self.add_hunt(unit),
+            false => self.add_run(unit, results, &self.directory.store(unit).join("latest")),
         }
-        // A hunt keeps a run for each of its findings. A signal may have ended the nodes of its last runs.
+    }
+
+    /// Records the findings of a hunt that gets no record, with its results if it printed any.
+    pub(crate) fn add_unfinished_hunt(&mut self, unit: &Unit, results: Option<&RunResults>) -> Result<()> {
+        let store = self.directory.store(unit);
+        let findings = results.into_iter().flat_map(|it| &it.assessment.findings);
+        for finding in findings.filter(|it| !it.confirmed) {
+            self.add_unconfirmed(finding.sentence(), finding.run.as_deref().unwrap_or(&store))?;
+        }
         for run in runs_below(&store) {
+            if let Some(results) =
+                results_in(&run).filter(|it| it.interrupted && it.verdict == RunVerdict::HarnessError)
+            {
+                self.add_doubtful("in an interrupted run", &results, &run)?;
+            }
+        }
+        self.add_hunt(unit)
+    }
+
+    /// A hunt keeps a run for each of its findings. A signal may have ended the nodes of its last runs.
+    fn add_hunt(&mut self, unit: &Unit) -> Result<()> {
+        for run in runs_below(&self.directory.store(unit)) {
             if let Some(results) =
                 results_in(&run).filter(|it| !it.interrupted || it.verdict == RunVerdict::Violation)
             {
