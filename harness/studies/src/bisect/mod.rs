@@ -3,6 +3,7 @@
 //! `git bisect` chooses the commits, in a temporary worktree (`git.rs`). Each is built and runs the stored test (`tester.rs`),
 //! whose paths lead into that worktree (`relocate.rs`), as often as the bug's failure rate requires (`search.rs`).
 
+mod bug;
 mod git;
 mod relocate;
 mod report;
@@ -12,13 +13,13 @@ mod tester;
 use std::path::PathBuf;
 
 use clap::Args;
-use splitbrain_reports::build::Build;
 
+use self::bug::Bug;
 use self::git::{Repository, Worktree};
 use self::report::Report;
 use self::search::Search;
 use self::tester::{Observed, Tester};
-use crate::bugs::{Identity, choose_bug};
+use crate::bugs::choose_bug;
 use crate::executor::Batches;
 use crate::executor::status::Status;
 use crate::exit::Exit;
@@ -77,12 +78,8 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
         ));
     }
     let run = RunFolder::open(&options.run)?;
-    // No commit is taken for the build of the run, so only the same symptom after the same faults counts.
-    let bug = Identity::new(
-        &choose_bug(&read_results(&run)?, options.bug.as_deref())?,
-        &Build::default(),
-    )
-    .in_other_checkout();
+    let found = choose_bug(&read_results(&run)?, options.bug.as_deref())?;
+    let bug = Bug::new(&found);
     let stored = Test::read(&run.test_json())?;
     check_system(&stored)?;
     let repository = Repository::find()?;
@@ -104,7 +101,8 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
         directory: &directory,
         build_command: &options.build,
         test,
-        bug: &bug,
+        bug,
+        bad: &bad,
         status: Status::start(None),
         built: None,
         observed: Observed::default(),
@@ -115,7 +113,7 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
     let observed = std::mem::take(&mut tester.observed);
     drop(tester);
 
-    let report = Report::new(end, search, observed, &bug.symptom, [good, bad], &directory);
+    let report = Report::new(end, search, observed, &found.symptom, [good, bad], &directory);
     let json = serde_json::to_string_pretty(&report).expect("a report is plain data") + "\n";
     if let Err(failure) = RunFolder::write(&directory.join(RECORD), json.as_bytes()) {
         output::note(&format!("error: {failure}"));

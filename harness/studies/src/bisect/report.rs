@@ -175,7 +175,11 @@ impl Report {
         let commit = &self.tested(id).expect("the search has tested it").commit;
         // A version from `git describe` changes with the worktree, even if the programs do not.
         let has_same_programs = self.builds().is_some_and(|[good, bad]| good.0 == bad.0);
-        let has_other_bug = self.other_bugs.iter().any(|it| it.commits.contains(&commit.id));
+        let others = Vec::from_iter(
+            self.other_bugs
+                .iter()
+                .filter(|it| it.commits.contains(&commit.id)),
+        );
         let (outcome, exit, fix) = match commit.state {
             State::Bad if has_same_programs => (
                 Outcome::SameBuild,
@@ -200,7 +204,13 @@ impl Report {
                 Exit::Usage,
                 "Correct --build, or give another commit.",
             ),
-            State::NotStarted | State::Inconclusive if has_other_bug => (
+            State::NotStarted | State::Inconclusive if others.iter().any(|it| it.has_same_symptom) => (
+                Outcome::Untestable,
+                Exit::Unknown,
+                "It shows the same symptom after other faults. Run `shrink` to remove the faults that the bug does not need, \
+                 and bisect the result, or give another commit.",
+            ),
+            State::NotStarted | State::Inconclusive if !others.is_empty() => (
                 Outcome::Untestable,
                 Exit::Unknown,
                 "Another bug of this commit may hide the one in question. Make --build apply the fix for that bug, or give \
@@ -258,7 +268,11 @@ impl Report {
         }
         for other in &self.other_bugs {
             let commits: Vec<&str> = other.commits.iter().map(|id| short(id)).collect();
-            let sentence = format!("✗ another bug, on {}: {}", commits.join(", "), other.bug);
+            let label = match other.has_same_symptom {
+                true => "the same symptom after other faults",
+                false => "another bug",
+            };
+            let sentence = format!("✗ {label}, on {}: {}", commits.join(", "), other.bug);
             text += &(paragraph(&sentence, 0, width) + &location(&other.run));
         }
         let mut doubts = self.assessment.clone();

@@ -12,11 +12,12 @@ use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
+use super::bug::Bug;
 use super::git::{Repository, Worktree, confine};
 use super::relocate::Relocation;
 use super::report::{describe, short};
 use super::search::{Attempt, Commit, Project, Range, State};
-use crate::bugs::{Identity, Occurrence, Replay, Symptom};
+use crate::bugs::{Occurrence, Replay, Symptom};
 use crate::executor::status::Status;
 use crate::executor::{Batches, Priority, Stored, retention, test_command};
 use crate::exit::Exit;
@@ -45,6 +46,9 @@ impl From<Failure> for Stop {
 pub(super) struct OtherBug {
     #[serde(skip)]
     symptom: Symptom,
+    /// Whether it differs from the bug in question only by its faults.
+    #[serde(skip)]
+    pub(super) has_same_symptom: bool,
     pub(super) bug: String,
     pub(super) commits: Vec<String>,
     /// The first run that showed it.
@@ -80,7 +84,9 @@ pub(super) struct Tester<'a> {
     pub(super) directory: &'a Path,
     pub(super) build_command: &'a str,
     pub(super) test: Test,
-    pub(super) bug: &'a Identity,
+    pub(super) bug: Bug,
+    /// The commit of `--bad`.
+    pub(super) bad: &'a str,
     pub(super) status: Status,
     /// The commit whose programs are in place.
     pub(super) built: Option<String>,
@@ -169,17 +175,18 @@ impl Tester<'_> {
         assessment.absorb(&run.results.assessment, &run.directory);
         let others = Occurrence::all(&run.results)
             .into_iter()
-            .filter(|it| !self.bug.explains(it, &Build::default()));
-        for symptom in others.map(|it| it.symptom) {
-            match other_bugs
-                .iter_mut()
-                .find(|known| known.symptom.matches(&symptom))
-            {
+            .filter(|it| !self.bug.explains(it));
+        for found in others {
+            let has_same_symptom = self.bug.has_symptom(&found);
+            match other_bugs.iter_mut().find(|known| {
+                known.symptom.matches(&found.symptom) && known.has_same_symptom == has_same_symptom
+            }) {
                 Some(known) if known.commits.iter().any(|id| id == commit) => {}
                 Some(known) => known.commits.push(commit.to_owned()),
                 None => other_bugs.push(OtherBug {
-                    bug: symptom.to_string(),
-                    symptom,
+                    bug: found.title(),
+                    symptom: found.symptom,
+                    has_same_symptom,
                     commits: vec![commit.to_owned()],
                     run: run.directory.clone(),
                 }),
@@ -235,7 +242,10 @@ impl Project for Tester<'_> {
         let finished = self.executor.run(self.run_command(&commit.id)?)?;
         let attempt = match finished.stored() {
             Some(run) => {
-                let replay = self.bug.replayed(&run.results, &Build::default());
+                if commit.id == self.bad {
+                    self.bug.add_bad_run(&run.results);
+                }
+                let replay = self.bug.replayed(&run.results);
                 self.observe(&commit.id, &run, replay);
                 match replay {
                     Replay::Failed => Attempt::Failed,

@@ -102,7 +102,7 @@ impl Identity {
     }
 
     /// A new anomaly or read mode on a later build may be another bug.
-    fn has_symptom(&self, found: &Occurrence, build: &Build) -> bool {
+    pub(crate) fn has_symptom(&self, found: &Occurrence, build: &Build) -> bool {
         let is_variant = self.symptom.violates_same_claim(&found.symptom)
             || found
                 .companions
