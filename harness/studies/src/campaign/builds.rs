@@ -59,20 +59,8 @@ impl Target {
         all
     }
 
-    /// The target of a later plan that replaces this one: itself, or else the most similar one of the same system.
-    pub(super) fn successor<'a>(&self, system: &str, all: &'a [(&str, Self)]) -> Option<&'a Self> {
-        let of_system = all
-            .iter()
-            .filter(|(name, _)| *name == system)
-            .map(|(_, target)| target);
-        let upgrades = |target: &Self| target.0.iter().any(|word| word.starts_with("--upgrade-to="));
-        let targets = of_system.filter(|it| upgrades(it) == upgrades(self));
-        targets.min_by_key(|it| {
-            (
-                *it != self,
-                it.0.iter().filter(|word| !self.0.contains(word)).count(),
-            )
-        })
+    pub(super) fn is_upgrade(&self) -> bool {
+        self.0.iter().any(|word| word.starts_with("--upgrade-to="))
     }
 }
 

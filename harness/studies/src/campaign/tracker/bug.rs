@@ -8,6 +8,7 @@ use splitbrain_reports::build::Build;
 
 use super::read_modes::ReadModes;
 use super::reproducer::Reproducer;
+use super::targets::TargetId;
 use crate::bugs::{Faults, Identity, Occurrence, Replay};
 use crate::campaign::plan::sha256;
 
@@ -40,6 +41,7 @@ pub(crate) struct StoredRun {
 /// A replay that did not fail, on a build that is not known to have the bug.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct CleanReplay {
+    target: TargetId,
     reproducer: String,
     build: Build,
 }
@@ -78,6 +80,8 @@ pub(crate) struct Bug {
     /// Whether it was investigated since it appeared or returned.
     pub(super) is_investigated: bool,
 
+    /// The targets that have shown it, or had a build that did.
+    pub(super) targets: BTreeSet<TargetId>,
     /// The tests in which it occurred.
     pub(super) tests: BTreeSet<String>,
     #[serde(default)]
@@ -101,22 +105,28 @@ pub(crate) struct Activity {
     /// The tests that passed on the previous build and now show it for the first time, and the read modes to which it has
     /// returned.
     pub(crate) newly_failing: BTreeSet<String>,
-    /// The reproducer and the outcome of each replay.
-    pub(crate) replays: Vec<(String, Replay)>,
+    /// The targets on which it is replayed. It is fixed when it is fixed on all of them.
+    pub(super) targets: Vec<TargetId>,
+    /// The target, the reproducer and the outcome of each replay.
+    pub(super) replays: Vec<(TargetId, String, Replay)>,
     /// Why a replay was inconclusive.
     pub(crate) problem: Option<String>,
-    /// Whether the tested build is known to have it.
+    /// Whether a tested build is known to have it,
     pub(crate) is_build_bad: bool,
+    /// and the targets with such a build.
+    pub(super) bad_targets: BTreeSet<TargetId>,
     /// A run that can be investigated, and its occurrence.
     pub(super) candidate: Option<(PathBuf, Occurrence, Reproducer)>,
 }
 
 impl Activity {
-    /// Whether any replay was conclusive.
+    /// Whether it was replayed, with a conclusive result for each target of those replays.
     pub(crate) fn is_conclusive(&self) -> bool {
-        self.replays
-            .iter()
-            .any(|(_, outcome)| *outcome != Replay::Inconclusive)
+        let has_result = |target: TargetId| {
+            let mut replays = self.replays.iter();
+            replays.any(|(of, _, outcome)| *of == target && *outcome != Replay::Inconclusive)
+        };
+        !self.replays.is_empty() && self.replays.iter().all(|(target, ..)| has_result(*target))
     }
 }
 
@@ -143,6 +153,7 @@ impl Bug {
             last_replayed: String::new(),
             is_investigated: false,
 
+            targets: BTreeSet::new(),
             tests: BTreeSet::new(),
             read_modes: ReadModes::default(),
 
@@ -170,25 +181,33 @@ impl Bug {
         self.bad_builds.contains(build)
     }
 
-    /// Records that the build of this nightly run has the bug.
-    pub(super) fn confirm(&mut self, build: &Build, night: &str) {
-        let was_open = self.is_open();
-        if !was_open {
+    /// Records that the build of a target in this nightly run has the bug.
+    pub(super) fn confirm(&mut self, target: TargetId, build: &Build, night: &str) {
+        let was_fixed = !self.is_open() || self.is_fixed_on(target);
+        if !self.is_open() {
             (self.state, self.is_investigated) = (State::Regressed, false);
             night.clone_into(&mut self.changed);
             self.identity.first_bad_build = build.clone();
-            let mut clean = self.clean_replays.iter().rev().map(|it| &it.build);
-            self.last_good_build = clean.find(|it| *it != build).cloned();
+            let mut clean = self.clean_replays.iter().rev();
+            let good = clean.find(|it| it.target == target && it.build != *build);
+            self.last_good_build = good.map(|it| it.build.clone());
+        } else if was_fixed {
+            // Another target has kept it open.
+            self.spread_to("its reproducer, on a target that was fixed".to_owned(), night);
         }
         // These replays missed the bug, unless it was fixed in between.
         for clean in std::mem::take(&mut self.clean_replays) {
-            if was_open || clean.build == *build {
+            if clean.build == *build || clean.target == target && !was_fixed {
                 self.count(&clean.reproducer, false);
+            } else if clean.target != target {
+                self.clean_replays.push(clean);
             }
         }
         if !self.is_in(build) {
             self.bad_builds.push(build.clone());
         }
+        self.targets.insert(target);
+        self.tonight.bad_targets.insert(target);
         (self.quiet_nights, self.tonight.is_build_bad) = (0, true);
     }
 
@@ -201,12 +220,15 @@ impl Bug {
     }
 
     /// Records a replay. A failure has been [confirmed](Self::confirm) before.
-    pub(super) fn add_replay(&mut self, reproducer: &str, outcome: Replay, build: &Build) {
-        self.tonight.replays.push((reproducer.to_owned(), outcome));
+    pub(super) fn add_replay(&mut self, reproducer: &str, outcome: Replay, target: TargetId, build: &Build) {
+        self.tonight
+            .replays
+            .push((target, reproducer.to_owned(), outcome));
         match outcome {
             Replay::Failed => self.count(reproducer, true),
             Replay::Clean if self.is_in(build) => self.count(reproducer, false),
             Replay::Clean => self.clean_replays.push(CleanReplay {
+                target,
                 reproducer: reproducer.to_owned(),
                 build: build.clone(),
             }),
@@ -236,9 +258,24 @@ impl Bug {
         self.reproducers = new;
     }
 
-    /// The number of clean replays on other builds since it last failed.
+    /// Keeps the test of another target, which the known reproducers may not fit.
+    pub(super) fn add_fallback(&mut self, test: &Reproducer) {
+        let is_known = self.reproducers.iter().any(|it| it.id() == test.id());
+        if !is_known && !test.arguments.is_empty() && self.reproducers.len() < REPRODUCERS_MAX {
+            self.reproducers.push(test.clone());
+        }
+    }
+
+    /// The number of clean replays on other builds since it last failed, for the target that has the fewest.
     pub(crate) fn clean_replays(&self) -> usize {
-        self.clean_replays.len()
+        let count = |target: &TargetId| {
+            self.clean_replays
+                .iter()
+                .filter(|it| it.target == *target)
+                .count()
+        };
+        let fewest = self.tonight.targets.iter().map(count).min();
+        fewest.unwrap_or(self.clean_replays.len())
     }
 
     /// The accepted probability of those replays if the bug were still there. Each build is another chance to be wrong.
@@ -246,10 +283,12 @@ impl Bug {
         FIXED_RISK / self.bad_builds.len().max(1) as f64
     }
 
-    pub(super) fn has_enough_clean_replays(&self) -> bool {
+    /// Whether a target has enough clean replays.
+    pub(super) fn is_fixed_on(&self, target: TargetId) -> bool {
         let chance = |reproducer: &Reproducer| {
             let id = reproducer.id();
-            let clean = self.clean_replays.iter().filter(|it| it.reproducer == id).count();
+            let of_target = self.clean_replays.iter().filter(|it| it.target == target);
+            let clean = of_target.filter(|it| it.reproducer == id).count();
             reproducer.rate.chance_of_clean(clean as u32)
         };
         self.reproducers.iter().map(chance).product::<f64>() <= self.risk()

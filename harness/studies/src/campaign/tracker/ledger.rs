@@ -10,6 +10,7 @@ use splitbrain_reports::results::RunVerdict;
 use super::bug::{Bug, State, StoredRun};
 use super::event::{Event, Found, Investigated, Replayed};
 use super::legacy;
+use super::targets::Targets;
 use crate::bugs::{Faults, Occurrence, Replay};
 use crate::campaign::builds::{Builds, Target};
 use crate::campaign::night::Night;
@@ -23,9 +24,7 @@ pub(crate) struct Ledger {
     pub(crate) bugs: Vec<Bug>,
     /// For each test, the builds on which it passed in the latest nightly run that had a pass.
     passed: BTreeMap<String, Vec<Build>>,
-    /// For each target, the builds of the two latest nightly runs in which they differed, the older one first.
-    #[serde(default)]
-    builds: BTreeMap<String, Vec<Build>>,
+    pub(super) targets: Targets,
     /// The configurations that have been tested.
     configurations: BTreeSet<String>,
     /// The latest nightly run, if it was abandoned.
@@ -85,17 +84,8 @@ impl Ledger {
         self.abandoned = events
             .contains(&Event::Abandoned)
             .then(|| context.name.to_owned());
-        let targets = Target::all(&night.plan);
-        for (_, target) in &targets {
-            let (known, build) = (
-                self.builds.entry(target.key()).or_default(),
-                context.builds.of(target),
-            );
-            if known.last() != Some(&build) {
-                *known = known.pop().into_iter().chain([build]).collect();
-            }
-        }
-        self.reopen_on_bad_builds(&context, &targets);
+        self.targets.add(&night.plan, context.builds);
+        self.reopen_on_bad_builds(&context);
         self.add_findings(&context, night, events);
         self.add_replays(&context, events);
         let passed = night
@@ -105,7 +95,7 @@ impl Ledger {
         let mut tests: BTreeMap<String, Vec<Build>> = BTreeMap::new();
         for unit in passed.into_values() {
             tests
-                .entry(test_of(unit))
+                .entry(self.test_of(unit))
                 .or_default()
                 .push(context.builds.of(&Target::of(unit)));
         }
@@ -115,8 +105,8 @@ impl Ledger {
             .clean_records()
             .map(|(unit, _)| (&unit.cell, unit))
             .collect();
-        self.configurations
-            .extend(tested.into_values().map(configuration_of));
+        let tested = Vec::from_iter(tested.into_values().map(|unit| self.configuration_of(unit)));
+        self.configurations.extend(tested);
     }
 
     /// Nobody has seen the unconfirmed findings of an abandoned run, so the next one reports them too.
@@ -144,12 +134,13 @@ impl Ledger {
     }
 
     /// A build that has shown a bug has it, even if no run of this nightly run meets it.
-    fn reopen_on_bad_builds(&mut self, context: &Context<'_>, targets: &[(&str, Target)]) {
+    fn reopen_on_bad_builds(&mut self, context: &Context<'_>) {
         for bug in self.bugs.iter_mut().filter(|it| it.state != State::Quiet) {
-            let of_system = targets.iter().filter(|(system, _)| *system == bug.system);
-            let mut builds = of_system.map(|(_, target)| context.builds.of(target));
-            if let Some(build) = builds.find(|it| !context.builds.is_empty() && bug.is_in(it)) {
-                bug.confirm(&build, context.name);
+            for (id, target) in self.targets.of_system(&bug.system) {
+                let build = context.builds.of(target);
+                if !context.builds.is_empty() && bug.is_in(&build) {
+                    bug.confirm(id, &build, context.name);
+                }
             }
         }
     }
@@ -210,7 +201,11 @@ impl Ledger {
         }
         for ((at, _), (found, read_modes)) in stale {
             let (bug, build) = (&mut self.bugs[at], context.builds.of(&found.reproducer.target));
-            for read_mode in bug.read_modes.add_run(&read_modes, &found.reproducer, &build) {
+            let target = self.targets.id(&found.reproducer.target.key());
+            for read_mode in bug
+                .read_modes
+                .add_run(&read_modes, &found.reproducer, target, &build)
+            {
                 bug.spread_to(format!("the read mode {read_mode}"), context.name);
             }
         }
@@ -222,12 +217,13 @@ impl Ledger {
             Some(needs) => bug.identity.explains_shrunk(seen.occurrence, needs, build),
             None => bug.identity.explains(seen.occurrence, build),
         };
-        // Settings that were never tested may have a bug of their own, with the symptom of a known one.
-        let is_tested = unit.is_none_or(|unit| self.configurations.contains(&configuration_of(unit)));
+        // Targets and settings that were never tested may have a bug of their own, with the symptom of a known one.
+        let is_tested = unit.is_none_or(|unit| self.configurations.contains(&self.configuration_of(unit)));
         let is_candidate = |bug: &Bug| {
             (is_tested || bug.state == State::New) && bug.system == seen.found.system && is_same(bug)
         };
-        let test = unit.map(test_of);
+        let test = unit.map(|it| self.test_of(it));
+        let target = self.targets.id(&seen.found.reproducer.target.key());
         let has_test = |bug: &Bug| match &test {
             Some(test) => bug.tests.contains(test),
             None => bug
@@ -241,6 +237,7 @@ impl Ledger {
                 seen.needs() != Some(&bug.identity.faults),
                 !bug.identity.is_at(seen.occurrence),
                 !has_test(bug),
+                !bug.targets.contains(&target),
                 !bug.is_open(),
                 bug.identity.symptom != seen.occurrence.symptom,
             )
@@ -257,7 +254,8 @@ impl Ledger {
             .unit
             .as_deref()
             .and_then(|id| context.units.get(id).copied());
-        let test = unit.map(test_of);
+        let test = unit.map(|it| self.test_of(it));
+        let target = self.targets.id(&seen.found.reproducer.target.key());
         let passed = test.as_ref().and_then(|test| self.passed.get(test));
         let last_good = passed
             .filter(|builds| !builds.contains(&build))
@@ -267,10 +265,7 @@ impl Ledger {
             let faults = seen.needs().unwrap_or(&seen.occurrence.suspects);
             let mut bug = Bug::new(&seen.found.system, seen.occurrence, faults, &build, context.name);
             // No test has passed for a bug that only a replay or a repetition shows. `bisect` checks the suggested build.
-            let previous = self
-                .builds
-                .get(&seen.found.reproducer.target.key())
-                .and_then(|it| it.iter().rev().nth(1));
+            let previous = self.targets.previous_build(target);
             bug.last_good_build.clone_from(&last_good);
             bug.previous_build = previous.filter(|_| passed.is_none()).cloned();
             while self.bugs.iter().any(|known| known.id == bug.id) {
@@ -280,11 +275,15 @@ impl Ledger {
             self.bugs.len() - 1
         });
         let bug = &mut self.bugs[at];
-        bug.confirm(&build, context.name);
+        let is_other_target = !bug.targets.is_empty() && !bug.targets.contains(&target);
+        bug.confirm(target, &build, context.name);
         // A fix must then also be shown with a test that has no faults.
         bug.is_investigated &= !bug.identity.loses_faults(seen.occurrence, &build);
         if bug.needs_investigation() {
             keep_evidence(bug, context.name, seen);
+        }
+        if is_other_target {
+            bug.add_fallback(&seen.found.reproducer);
         }
         bug.identity.add(seen.occurrence, seen.needs(), &build);
         context.name.clone_into(&mut bug.last_seen);
@@ -309,38 +308,43 @@ impl Ledger {
             let Some(bug) = self.bugs.iter_mut().find(|bug| bug.id == replay.bug) else {
                 continue;
             };
-            let build = context.builds.by_key(&replay.target);
+            let (target, build) = (
+                self.targets.id(&replay.target),
+                context.builds.by_key(&replay.target),
+            );
             if replay.outcome == Replay::Failed {
-                bug.confirm(&build, context.name);
+                bug.confirm(target, &build, context.name);
             }
-            bug.add_replay(&replay.reproducer, replay.outcome, &build);
+            bug.add_replay(&replay.reproducer, replay.outcome, target, &build);
             bug.tonight.problem = bug.tonight.problem.take().or(replay.problem.clone());
             context.name.clone_into(&mut bug.last_replayed);
         }
-        for bug in self
-            .bugs
-            .iter_mut()
-            .filter(|it| it.is_open() && !it.tonight.is_build_bad)
-        {
-            if bug.has_enough_clean_replays() {
+        for bug in &mut self.bugs {
+            let targets = self.targets.affected(&bug.targets);
+            let is_fixed = !targets.is_empty() && targets.iter().all(|it| bug.is_fixed_on(*it));
+            if is_fixed && bug.is_open() && !bug.tonight.is_build_bad {
                 (bug.state, bug.fixed_on) = (State::Fixed, Some(context.name.to_owned()));
             }
+            bug.tonight.targets = targets;
         }
     }
-}
 
-/// Identifies the test of a unit. Unlike its cell, this stays the same when the system file or the release changes.
-fn test_of(unit: &Unit) -> String {
-    let (_, options) = Target::split(&unit.arguments);
-    let options = options.into_iter().filter(|it| !it.starts_with("--seed="));
-    Unit::id_of(options.chain([unit.product().to_owned()]))
-}
+    /// Identifies the test of a unit. Unlike its cell, this stays the same when the system file or the release changes.
+    fn test_of(&self, unit: &Unit) -> String {
+        self.hash_of(unit, |option| !option.starts_with("--seed="))
+    }
 
-/// Identifies the system of a unit and its settings.
-fn configuration_of(unit: &Unit) -> String {
-    let (_, options) = Target::split(&unit.arguments);
-    let settings = options.into_iter().filter(|it| it.starts_with("--option="));
-    Unit::id_of(settings.chain([unit.product().to_owned()]))
+    /// Identifies the target of a unit and its settings.
+    fn configuration_of(&self, unit: &Unit) -> String {
+        self.hash_of(unit, |option| option.starts_with("--option="))
+    }
+
+    fn hash_of(&self, unit: &Unit, is_included: impl Fn(&str) -> bool) -> String {
+        let (target, mut options) = Target::split(&unit.arguments);
+        options.retain(|it| is_included(it.as_str()));
+        options.push(format!("{:?}", self.targets.id(&target.key())));
+        Unit::id_of(options)
+    }
 }
 
 /// Keeps the reproducers and the example of an investigation, or else a run for one.

@@ -11,6 +11,7 @@ mod legacy;
 mod read_modes;
 mod replay;
 mod reproducer;
+mod targets;
 #[cfg(test)]
 mod tests;
 mod tonight;

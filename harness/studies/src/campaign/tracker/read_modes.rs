@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_reports::build::Build;
 
 use super::reproducer::Reproducer;
+use super::targets::TargetId;
 use crate::bugs::FailureRate;
 
 /// A read mode was fixed if its absence would have at most this probability otherwise.
@@ -16,6 +17,7 @@ pub(super) struct ReadModes(Vec<Affected>);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Affected {
+    target: TargetId,
     read_mode: String,
     /// The latest build that showed the bug in this read mode.
     build: Build,
@@ -29,9 +31,15 @@ struct Affected {
 
 impl ReadModes {
     /// Adds a run that showed the bug in these read modes, and returns those to which it has returned.
-    pub(super) fn add_run(&mut self, shown: &[&str], test: &Reproducer, build: &Build) -> Vec<String> {
+    pub(super) fn add_run(
+        &mut self,
+        shown: &[&str],
+        test: &Reproducer,
+        target: TargetId,
+        build: &Build,
+    ) -> Vec<String> {
         let mut returned = Vec::new();
-        for known in &mut self.0 {
+        for known in self.0.iter_mut().filter(|it| it.target == target) {
             let (latest, count) = &known.latest_absences;
             let on_this_build = if latest == build { *count } else { 0 };
             if !shown.contains(&known.read_mode.as_str()) {
@@ -54,8 +62,13 @@ impl ReadModes {
             known.build.clone_from(build);
         }
         for read_mode in shown {
-            if self.0.iter().all(|it| it.read_mode != *read_mode) {
+            if self
+                .0
+                .iter()
+                .all(|it| it.target != target || it.read_mode != *read_mode)
+            {
                 self.0.push(Affected {
+                    target,
                     read_mode: (*read_mode).to_owned(),
                     build: build.clone(),
                     rate: FailureRate { failed: 1, runs: 1 },

@@ -9,9 +9,9 @@ use super::bug::Bug;
 use super::event::{Event, Replayed};
 use super::ledger::Ledger;
 use super::reproducer::Reproducer;
+use super::targets::TargetId;
 use super::tonight::{Interruption, Tonight};
 use crate::bugs::{Occurrence, Replay};
-use crate::campaign::builds::Target;
 use crate::campaign::partition::Partition;
 use crate::config::draw_seed;
 use crate::executor::Batches;
@@ -19,7 +19,7 @@ use crate::failure::Result;
 use crate::output;
 use crate::store::compaction::{self, Keep};
 
-/// The most replays of one bug in one nightly run. Clean replays add up over nightly runs.
+/// The most replays of one bug on one target in one nightly run. Clean replays add up over nightly runs.
 const REPLAYS_MAX: usize = 30;
 /// The most replays that only refine the failure rate, or that test a fixed bug.
 const CHECKS_MAX: usize = 3;
@@ -89,17 +89,11 @@ impl Tonight<'_> {
         let Some(bug) = ledger.bugs.iter().find(|bug| bug.id == id) else {
             return Ok(false);
         };
-        let Some(reproducer) = next_reproducer(bug, was_open).filter(|it| it.duration() <= executor.left())
-        else {
+        let next = next_replay(bug, was_open).filter(|(_, it)| it.duration() <= executor.left());
+        let Some((target, reproducer)) = next else {
             return Ok(false);
         };
-        let Some(target) = reproducer
-            .target
-            .successor(&bug.system, &Target::all(self.plan))
-            .cloned()
-        else {
-            return Ok(false);
-        };
+        let target = ledger.targets.target(target).clone();
         let child = self.execute(executor, self.command(reproducer, &target, id)?, &target)?;
         let (outcome, problem) = match child.stored() {
             Some(run) => {
@@ -162,9 +156,16 @@ fn why_inconclusive(results: RunResults) -> String {
     }
 }
 
-/// The reproducer to replay next, unless this nightly run has enough replays of the bug.
-pub(super) fn next_reproducer(bug: &Bug, was_open: bool) -> Option<&Reproducer> {
-    let replays = &bug.tonight.replays;
+/// The target and the reproducer to replay next, unless this nightly run has enough replays of the bug. Targets take turns.
+pub(super) fn next_replay(bug: &Bug, was_open: bool) -> Option<(TargetId, &Reproducer)> {
+    let targets = bug.tonight.targets.iter().copied();
+    let pending = targets.filter_map(|target| Some((target, next_reproducer(bug, target, was_open)?)));
+    pending.min_by_key(|(target, _)| bug.tonight.replays.iter().filter(|it| it.0 == *target).count())
+}
+
+fn next_reproducer(bug: &Bug, target: TargetId, was_open: bool) -> Option<&Reproducer> {
+    let replays = bug.tonight.replays.iter().filter(|it| it.0 == target);
+    let replays: Vec<(String, Replay)> = replays.map(|(_, id, outcome)| (id.clone(), *outcome)).collect();
     let count = |outcome| replays.iter().filter(|(_, it)| *it == outcome).count();
     let is_usable = |reproducer: &&Reproducer| {
         let inconclusive = (reproducer.id(), Replay::Inconclusive);
@@ -174,10 +175,10 @@ pub(super) fn next_reproducer(bug: &Bug, was_open: bool) -> Option<&Reproducer> 
     };
     let reproducer = bug.reproducers.iter().find(is_usable)?;
     let clean = count(Replay::Clean);
-    let is_enough = match (bug.tonight.is_build_bad, was_open) {
+    let is_enough = match (bug.tonight.bad_targets.contains(&target), was_open) {
         _ if count(Replay::Failed) > 0 || replays.len() >= REPLAYS_MAX => true,
         (true, _) => clean >= CHECKS_MAX,
-        (false, true) => bug.has_enough_clean_replays(),
+        (false, true) => bug.is_fixed_on(target),
         (false, false) => {
             clean >= CHECKS_MAX.min(reproducer.rate.clean_runs_needed(REGRESSION_RISK) as usize)
         }

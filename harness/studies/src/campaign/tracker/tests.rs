@@ -1,10 +1,11 @@
 //! Stories of several nightly runs, with recorded events instead of processes.
 
+use serde_json::json;
 use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::results::RunVerdict;
 
 use super::event::{Event, Found, Investigated, Replayed};
-use super::replay::next_reproducer;
+use super::replay::next_replay;
 use super::reproducer::Reproducer;
 use super::{Ledger, State};
 use crate::bugs::{FailureRate, Faults, Occurrence, Replay, Symptom};
@@ -53,6 +54,24 @@ impl Story {
         self.night(Some(build))
     }
 
+    /// Begins a nightly run with one unit for each target, given as the path of its program and its build.
+    fn on_targets(&mut self, targets: &[(&str, &str)]) -> &mut Self {
+        let (night, events) = self.night(None).nights.last_mut().unwrap();
+        let test = night.plan.units[0].arguments.clone();
+        night.plan.units.truncate(targets.len());
+        night.records.truncate(targets.len());
+        let mut builds = serde_json::Map::new();
+        for (unit, (path, build)) in night.plan.units.iter_mut().zip(targets) {
+            unit.arguments.clone_from(&test);
+            unit.arguments.push(format!("--option=server={path}"));
+            unit.nemesis = vec!["kill".to_owned()];
+            builds.insert(Target::of(unit).key(), json!(["raft", {"label": build}]));
+        }
+        let builds = serde_json::from_value(json!({"label": null, "targets": builds, "timed": []})).unwrap();
+        events.extend([Event::Builds(builds), Event::Tracking]);
+        self
+    }
+
     /// Makes a unit show a bug after the `suspects`.
     fn fail(&mut self, place: usize, symptom: &Symptom, suspects: &str) -> &mut Self {
         let (night, events) = self.nights.last_mut().unwrap();
@@ -97,17 +116,24 @@ impl Story {
 
     /// Replays the first bug with this outcome for as long as a nightly run would, and returns the number of replays.
     fn replay(&mut self, outcome: Replay) -> u64 {
+        self.replay_by_target(|_| outcome)
+    }
+
+    /// The same with an outcome that depends on the key of the target.
+    fn replay_by_target(&mut self, outcome_of: impl Fn(&str) -> Replay) -> u64 {
         let was_open = self.ledger_of(self.nights.len() - 1).bugs[0].is_open();
         for nonce in 0.. {
-            let bug = self.ledger_of(self.nights.len()).bugs.remove(0);
-            let Some(reproducer) = next_reproducer(&bug, was_open) else {
+            let ledger = self.ledger_of(self.nights.len());
+            let Some((target, reproducer)) = next_replay(&ledger.bugs[0], was_open) else {
                 return nonce;
             };
-            let (night, events) = self.nights.last_mut().unwrap();
+            let target = ledger.targets.target(target).key();
+            let outcome = outcome_of(&target);
+            let (_, events) = self.nights.last_mut().unwrap();
             events.push(Event::Replayed(Replayed {
-                bug: bug.id.clone(),
+                bug: ledger.bugs[0].id.clone(),
                 reproducer: reproducer.id(),
-                target: Target::of(&night.plan.units[0]).key(),
+                target,
                 outcome,
                 problem: (outcome == Replay::Inconclusive).then(|| "unknown read mode".to_owned()),
                 nonce,
@@ -326,20 +352,6 @@ fn the_failures_of_an_earlier_release_become_bugs() {
         .on("b")
         .fail(1, &stale, "partition")
         .expect(&[State::Open, State::Regressed], Exit::Violation);
-}
-
-#[test]
-fn a_bug_is_followed_across_releases() {
-    let plan = |systems: &str| {
-        let text = format!("name = 'a'\n[[matrix]]\nsystems = [{systems}]\ntime-limit = '9s'");
-        Plan::make(&CampaignFile::parse(&text).unwrap(), "2026-01-01", None).unwrap()
-    };
-    let (old, new) = (plan("'etcd@3.5.1'"), plan("'raft', 'etcd@3.5.16'"));
-    let (target, targets) = (Target::of(&old.units[0]), Target::all(&new));
-    assert_eq!(
-        target.successor(old.units[0].product(), &targets),
-        Some(&Target::of(&new.units[1]))
-    );
 }
 
 #[test]
@@ -587,4 +599,65 @@ fn a_bug_that_only_a_repetition_shows_can_be_bisected_from_the_previous_build() 
         (bug.last_good_build, bug.previous_build.unwrap().label.as_deref()),
         (None, Some("bad"))
     );
+}
+
+/// A bug on these units, of which the first tests `/1/lts` and the second `/1/dev`.
+fn with_two_targets(failing: &[usize]) -> Story {
+    let mut story = Story::default();
+    story.on_targets(&[("/1/lts", "l1"), ("/1/dev", "d1")]);
+    for place in failing {
+        story.fail(*place, &Symptom::Updates, "kill");
+    }
+    story.shrink("kill", 4, 4).expect(&[State::New], Exit::Violation);
+    story
+}
+
+#[test]
+fn a_known_bug_fails_the_gate_once_on_another_target() {
+    let mut story = with_two_targets(&[0]);
+    for exit in [Exit::Violation, Exit::Pass] {
+        story
+            .on_targets(&[("/1/lts", "l1"), ("/2/dev", "d2")])
+            .fail(1, &Symptom::Updates, "kill")
+            .expect(&[State::Open], exit);
+    }
+    story
+        .on_targets(&[("/1/lts", "l1"), ("/2/dev", "d2"), ("/2/fork", "f1")])
+        .fail(2, &Symptom::Updates, "kill")
+        .expect(&[State::Open, State::New], Exit::Violation);
+}
+
+#[test]
+fn a_bug_is_fixed_only_if_it_is_fixed_on_each_of_its_targets() {
+    for (failing, unfixed, state) in [
+        (&[1][..], "/dev", State::Open),
+        (&[1][..], "/lts", State::Fixed),
+        (&[0, 1][..], "/lts", State::Open),
+        (&[0, 1][..], "/none", State::Fixed),
+    ] {
+        let mut story = with_two_targets(failing);
+        story
+            .on_targets(&[("/2/lts", "l2"), ("/2/dev", "d2")])
+            .replay_by_target(|key| match key.ends_with(unfixed) {
+                true => Replay::Failed,
+                false => Replay::Clean,
+            });
+        story.expect(&[state], Exit::Pass);
+    }
+}
+
+#[test]
+fn a_bug_that_one_target_keeps_open_can_return_to_another() {
+    let mut story = with_two_targets(&[0, 1]);
+    story
+        .on_targets(&[("/1/lts", "l1"), ("/1/dev", "d2")])
+        .replay_by_target(|key| match key.ends_with("/lts") {
+            true => Replay::Failed,
+            false => Replay::Clean,
+        });
+    story.expect(&[State::Open], Exit::Pass);
+    story
+        .on_targets(&[("/1/lts", "l1"), ("/1/dev", "d3")])
+        .fail(1, &Symptom::Updates, "kill")
+        .expect(&[State::Open], Exit::Violation);
 }
