@@ -59,8 +59,24 @@ impl Target {
         all
     }
 
+    /// What reports append to the name of its system.
+    pub(super) fn suffix(&self) -> String {
+        suffix_of(&self.key())
+    }
+
     pub(super) fn is_upgrade(&self) -> bool {
         self.0.iter().any(|word| word.starts_with("--upgrade-to="))
+    }
+}
+
+/// The options in the key of a target, in parentheses, or nothing if it has none.
+fn suffix_of(key: &str) -> String {
+    let key = format!(" {key}");
+    let options = key.split(" --").skip(1).filter(|it| !it.starts_with("system="));
+    let options = Vec::from_iter(options.map(|it| it.strip_prefix("option=").unwrap_or(it)));
+    match options.is_empty() {
+        true => String::new(),
+        false => format!(" ({})", options.join(", ")),
     }
 }
 
@@ -171,6 +187,17 @@ impl Builds {
         all.sort_by_key(|(system, _)| system);
         all.dedup();
         all
+    }
+
+    /// The name of each target with its build.
+    pub(super) fn named(&self) -> Vec<(String, &Build)> {
+        let targets = self.targets.iter();
+        let mut named = Vec::from_iter(
+            targets.map(|(key, (system, build))| (format!("{system}{}", suffix_of(key)), build)),
+        );
+        named.sort_by(|one, other| one.0.cmp(&other.0));
+        named.dedup();
+        named
     }
 
     /// The option that gives a run the label.

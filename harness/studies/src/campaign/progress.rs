@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use splitbrain_reports::results::RunVerdict;
 
+use super::outputs::title;
 use super::plan::Unit;
 use super::record::Record;
 use crate::executor::status::Status;
@@ -54,14 +55,7 @@ impl Progress {
             (Some(_), RunVerdict::Pass) => "– not caught".to_owned(),
             (_, verdict) => output::run_badge(verdict),
         };
-        let line = format!(
-            "[{}/{}] {badge} {}: {}, seed {}, {time}",
-            self.done,
-            self.units,
-            unit.subject(),
-            unit.conditions(),
-            unit.seed,
-        );
+        let line = format!("[{}/{}] {badge} {}, {time}", self.done, self.units, title(unit));
         self.status.print(&line);
     }
 

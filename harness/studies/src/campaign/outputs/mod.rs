@@ -9,6 +9,7 @@ pub use markdown::STEP_SUMMARY_MAX;
 
 pub use crate::compat::campaign::{junit, markdown, prometheus, text};
 
+use super::builds::Target;
 use super::findings::Findings;
 use super::plan::Unit;
 use super::record::Record;
@@ -17,7 +18,13 @@ use super::sightings::Sighting;
 
 /// A unit in a line, without what it came to.
 pub(super) fn title(unit: &Unit) -> String {
-    format!("{}: {}, seed {}", unit.subject(), unit.conditions(), unit.seed)
+    format!(
+        "{}{}: {}, seed {}",
+        unit.subject(),
+        Target::of(unit).suffix(),
+        unit.conditions(),
+        unit.seed
+    )
 }
 
 /// How a violation is run again: by the folder of its run, where that is still there.

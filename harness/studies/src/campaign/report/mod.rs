@@ -272,8 +272,8 @@ impl Report {
 
     /// The tested builds, a line each.
     pub(super) fn build_lines(&self) -> Vec<String> {
-        let mut groups: Vec<(Vec<&str>, &Build)> = Vec::new();
-        for (system, build) in self.builds.all() {
+        let mut groups: Vec<(Vec<String>, &Build)> = Vec::new();
+        for (system, build) in self.builds.named() {
             match groups.iter_mut().find(|(_, known)| *known == build) {
                 Some((systems, _)) => systems.push(system),
                 None => groups.push((vec![system], build)),

@@ -291,7 +291,8 @@ impl Ledger {
         if let Some((unit, test)) = unit.zip(test) {
             bug.tonight.units.insert(unit.id.clone());
             if bug.tests.insert(test) && last_good.is_some() {
-                bug.spread_to(unit.conditions(), context.name);
+                let test = format!("{}{}", unit.conditions(), Target::of(unit).suffix());
+                bug.spread_to(test, context.name);
             }
         }
         at

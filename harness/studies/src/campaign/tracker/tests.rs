@@ -661,3 +661,11 @@ fn a_bug_that_one_target_keeps_open_can_return_to_another() {
         .fail(1, &Symptom::Updates, "kill")
         .expect(&[State::Open], Exit::Violation);
 }
+
+#[test]
+fn the_report_names_the_target_of_each_build() {
+    assert_eq!(
+        with_two_targets(&[0]).report("").build_lines(),
+        ["raft (server=/1/dev): d1", "raft (server=/1/lts): l1"]
+    );
+}
