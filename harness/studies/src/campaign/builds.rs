@@ -225,7 +225,8 @@ fn mixed(change: &str) -> Failure {
     Failure::Host {
         problem: format!("{change}, and one nightly run cannot test two builds"),
         mend: Some(
-            "restore that build, or start another run with `campaign nightly` or `campaign plan`".to_owned(),
+            "restore that build, or start another run with `campaign nightly` or `campaign plan`; if the version \
+             command prints the current time, remove that from its output".to_owned(),
         ),
     }
 }
