@@ -159,7 +159,8 @@ fn execute_nightly(args: &NightlyArgs, file: &CampaignFile, directory: &Nightly)
     )?)?;
     match args
         .expiry
-        .apply(&database)
+        .keep_days
+        .map_or(Ok(()), |days| directory.expire(days))
         .and_then(|()| dashboards.write(&database))
     {
         Ok(_) if args.reporting.outputs.json => {}
@@ -324,12 +325,6 @@ struct Expiry {
     keep_days: Option<u32>,
 }
 
-impl Expiry {
-    fn apply(&self, database: &Path) -> Result<()> {
-        self.keep_days.map_or(Ok(()), |days| expire(database, days))
-    }
-}
-
 fn status(args: &StatusArgs) -> Result<Exit> {
     args.reporting.outputs.remove()?;
     let known = args.reporting.known_issues.read()?;
@@ -379,7 +374,9 @@ fn merge(args: &MergeArgs) -> Result<Exit> {
     // If it cannot take them in, the file stays, without nights: another merge may be at work on it.
     Nights::create(&args.output)?.merge(&folders)?;
     output::print(&format!("{}\n", args.output.display()));
-    args.expiry.apply(&args.output)?;
+    if let Some(days) = args.expiry.keep_days {
+        expire(&args.output, days)?;
+    }
     for page in dashboards.write(&args.output)? {
         output::print(&format!("{}\n", page.display()));
     }

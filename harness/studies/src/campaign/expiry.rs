@@ -15,8 +15,7 @@ use crate::utc::Utc;
 /// # Errors
 /// If the database cannot be read, or a directory cannot be removed.
 pub fn expire(database: &Path, days: u32) -> Result<()> {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let oldest = Utc::from_unix(now.saturating_sub(Duration::from_secs(86_400) * days).as_secs()).date();
+    let oldest = oldest_kept(days);
     let (file, here) = (
         Nights::open(database)?,
         database.parent().unwrap_or(Path::new("")),
@@ -36,11 +35,23 @@ pub fn expire(database: &Path, days: u32) -> Result<()> {
                 }
                 let of_night = examples.clone().filter(|it| it.night == *night);
                 let kept: Vec<PathBuf> = of_night.map(|it| directory.join(&it.path)).collect();
-                for store in ["runs", "bugs"].map(|name| directory.join(name)) {
-                    remove_except(&store, &kept).map_err(|error| Failure::not_writable(&store, &error))?;
-                }
+                remove_runs(&directory, &kept)?;
             }
         }
+    }
+    Ok(())
+}
+
+/// The earliest date that is at most `days` days old.
+pub(super) fn oldest_kept(days: u32) -> String {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    Utc::from_unix(now.saturating_sub(Duration::from_secs(86_400) * days).as_secs()).date()
+}
+
+/// Removes the runs in the directory of a nightly run, except those that are `kept`.
+pub(super) fn remove_runs(directory: &Path, kept: &[PathBuf]) -> Result<()> {
+    for store in ["runs", "bugs"].map(|name| directory.join(name)) {
+        remove_except(&store, kept).map_err(|error| Failure::not_writable(&store, &error))?;
     }
     Ok(())
 }

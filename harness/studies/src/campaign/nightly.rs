@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::builds::Builds;
+use super::expiry;
 use super::file::CampaignFile;
 use super::folder::CampaignFolder;
 use super::night::Night;
@@ -144,8 +145,27 @@ impl Nightly {
         fs::write(&marker, "").map_err(|error| Failure::not_writable(&marker, &error))
     }
 
-    /// The latest run. Directories that are not named after a past or current date are not runs of this command.
-    fn latest(&self) -> Result<Option<CampaignFolder>> {
+    /// Applies [`expiry::expire`], and also removes the evidence of old runs that were interrupted without a finding, which
+    /// are not in the database.
+    ///
+    /// # Errors
+    /// If the database cannot be read, or a directory cannot be removed.
+    pub fn expire(&self, days: u32) -> Result<()> {
+        let oldest = expiry::oldest_kept(days);
+        for label in self.labels()?.iter().filter(|label| **label < oldest) {
+            if let Ok(run) = CampaignFolder::open(&self.path.join(label))
+                && !is_merged(&run)
+                && matches!(has_findings(&run), Ok(false))
+            {
+                expiry::remove_runs(run.path(), &[])?;
+            }
+        }
+        expiry::expire(&self.database(), days)
+    }
+
+    /// The labels of the runs, in order. Directories that are not named after a past or current date are not runs of this
+    /// command.
+    fn labels(&self) -> Result<Vec<String>> {
         let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let entries = entries.map_err(|error| Failure::not_writable(&self.path, &error))?;
         let today = Utc::now().date();
@@ -155,7 +175,12 @@ impl Nightly {
             .filter_map(|entry| entry.file_name().into_string().ok());
         let mut labels: Vec<String> = names.filter(is_label).collect();
         labels.sort();
-        Ok(labels
+        Ok(labels)
+    }
+
+    fn latest(&self) -> Result<Option<CampaignFolder>> {
+        Ok(self
+            .labels()?
             .iter()
             .rev()
             .find_map(|label| CampaignFolder::open(&self.path.join(label)).ok()))
@@ -191,7 +216,13 @@ pub fn is_merged(run: &CampaignFolder) -> bool {
 
 fn has_findings(run: &CampaignFolder) -> Result<bool> {
     let is_finding = |event: &Event| matches!(event, Event::Found(_) | Event::Unconfirmed { .. });
-    Ok(Event::all(run)?.iter().any(is_finding) || Night::of_folder(run)?.unconfirmed() > 0)
+    // Earlier releases stored no events.
+    let has_failure = |night: Night| {
+        night
+            .clean_records()
+            .any(|(_, it)| it.failures().next().is_some())
+    };
+    Ok(Event::all(run)?.iter().any(is_finding) || has_failure(Night::of_folder(run)?))
 }
 
 fn is_recent(run: &CampaignFolder) -> bool {
@@ -239,6 +270,23 @@ mod tests {
 
         let (_directory, nightly, _) = with_earlier_run(24);
         assert_eq!(label(&nightly, false), nightly.started.date());
+    }
+
+    #[test]
+    fn an_interrupted_run_expires_unless_it_has_a_finding() {
+        for has_finding in [false, true] {
+            let (_directory, nightly, run) = with_earlier_run(24);
+            Nights::create(&nightly.database()).unwrap();
+            if has_finding {
+                let finding = Event::Unconfirmed {
+                    summary: "n1 crashed".to_owned(),
+                    run: "runs/a".into(),
+                };
+                finding.store(&run).unwrap();
+            }
+            nightly.expire(30).unwrap();
+            assert_eq!(run.path().join("runs").exists(), has_finding);
+        }
     }
 
     #[test]
