@@ -140,12 +140,14 @@ fn execute_nightly(args: &NightlyArgs, file: &CampaignFile, directory: &Nightly)
         );
         if let Some(interrupted) = args.execution.run(&tonight, &plan, Partition::WHOLE)? {
             let report = Report::of_directory(&tonight, Partition::WHOLE, &dashboards.known_issues)?;
-            let has_violation = report.exit(FailOn::Violation)? == Exit::Violation;
-            return Ok(if has_violation {
-                Exit::Violation
-            } else {
-                interrupted
+            if report.exit(args.reporting.fail_on)? != Exit::Violation {
+                return Ok(interrupted);
+            }
+            output::print(&match args.reporting.outputs.json {
+                true => report.json(),
+                false => report.text(output::width()),
             });
+            return Ok(Exit::Violation);
         }
     }
     directory.merge(&tonight)?;

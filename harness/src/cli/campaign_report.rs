@@ -19,7 +19,7 @@ use crate::store::RunFolder;
 pub(super) struct Reporting {
     /// Results that cause a nonzero exit code. A host failure always does
     #[arg(long, value_name = "WHAT", value_enum, default_value_t)]
-    fail_on: FailOn,
+    pub(super) fail_on: FailOn,
     #[command(flatten)]
     pub(super) known_issues: KnownIssuesFile,
     #[command(flatten)]

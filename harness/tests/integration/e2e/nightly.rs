@@ -43,6 +43,22 @@ fn a_failure_is_new_only_on_the_first_night() {
     assert!(seeds.len() == 2 && seeds[0] != seeds[1], "{seeds:?}");
 }
 
+#[test]
+fn an_interrupted_run_applies_its_gate() {
+    let workspace = Workspace::new();
+    workspace.write("tiny.toml", CAMPAIGN);
+    let command = "campaign nightly tiny.toml --fail-on new --new";
+    workspace.expect(command, 1);
+    let child = workspace.command(command).spawn().unwrap();
+    wait_until("the known bug is being replayed", || {
+        let runs = fs::read_dir(workspace.path("nights/tiny")).unwrap();
+        let mut runs = runs.map(|run| run.unwrap().path());
+        runs.any(|run| run.join("bugs").exists() && !run.join("merged").exists())
+    });
+    signal(&child, Signal::SIGTERM);
+    finish(child, 143);
+}
+
 /// A campaign of one short run against `commits.py`.
 fn store() -> Workspace {
     let workspace = Workspace::new();
