@@ -61,6 +61,12 @@ pub(crate) fn network(count: u16) -> Outcome {
         .wait(|_, _| true, std::time::Duration::from_secs(2))?;
     ensure!(missing.is_empty(), "lost: {missing:?}");
     println!("first probes between all: {:.1} ms", milliseconds(start));
+    let setting = || Ok(fs::read_to_string("/proc/sys/net/ipv6/conf/eth0/disable_ipv6").ok());
+    let disabled = network.namespace(Node(1)).run(setting)?;
+    ensure!(
+        disabled.is_none_or(|it| it == "1\n"),
+        "IPv6 can bypass the faults"
+    );
     ensure!(
         Network::new(0).is_err() && Network::new(101).is_err(),
         "an impossible size was accepted"

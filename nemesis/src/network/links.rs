@@ -55,6 +55,8 @@ fn build_all(nodes: &[Node], namespaces: &[Namespace]) -> Result<(), NetworkErro
     world.add_neighbors(bridge, HARNESS_ADDRESS, &addresses)?;
     for (node, namespace) in nodes.iter().zip(namespaces) {
         namespace.enter().map_err(failed("entering a namespace"))?;
+        // Faults filter only IPv4, so a link-local address would bypass them. The kernel may have no IPv6.
+        let _ = std::fs::write(format!("/proc/sys/net/ipv6/conf/{NODE_LINK}/disable_ipv6"), "1");
         let inside = RouteSocket::open()?;
         let link = link_index(NODE_LINK)?;
         inside.add_address(link, address(*node))?;
