@@ -475,7 +475,11 @@ impl Supervisor<'_> {
                     let was_stopped =
                         status.signal().or(status.code().map(|code| code - 128)) == Some(stop_signal);
                     let is_orderly = status.success() || status.code() == Some(task.stop_status.into());
-                    if is_orderly || was_stopped || task.repeats {
+                    if is_orderly || was_stopped {
+                        continue;
+                    }
+                    if task.repeats && status.signal().is_none() {
+                        note(self.dir, &format!("`{}` stopped with {status}", task.name))?;
                         continue;
                     }
                     if let Some(code) = status.code() {

@@ -129,6 +129,29 @@ fn a_process_that_exits_or_never_becomes_ready_is_named() {
     );
 }
 
+/// One node without a driver, whose process runs this script and has a restart policy.
+fn restarted_script(workspace: &Workspace, script: &str) {
+    let file = format!(
+        r#"
+        name = "script"
+        nodes = 1
+        process = [{{ command = ["sh", "-c", "{script}"], ready.log = "ready", restart = true }}]
+        test = [{{ command = ["true"] }}]"#
+    );
+    workspace.write("script.toml", &file);
+}
+
+#[test]
+fn a_restart_policy_does_not_excuse_a_signal_during_shutdown() {
+    let workspace = Workspace::with_faults(&["terminate one 500ms 2500ms"]);
+    restarted_script(
+        &workspace,
+        "trap 'kill -USR1 $$' TERM; echo ready; sleep 600 & wait",
+    );
+    let (_, output) = workspace.run("script.toml --schedule faults.toml --time-limit 3s", 4);
+    assert_contains(&output, &["SIGUSR1"]);
+}
+
 /// A node with etcd's HTTP gateway, and these requests.
 fn gateway(workspace: &Workspace, client: &str) {
     let file = format!(
