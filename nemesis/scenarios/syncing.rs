@@ -16,7 +16,7 @@ use crate::{Outcome, ensure};
 const PAGE: usize = 4096;
 
 /// Each way of writing a page, and whether the page must survive.
-const WAYS: [(&str, bool); 12] = [
+const WAYS: [(&str, bool); 13] = [
     ("write", false),
     ("write direct", false),
     ("mmap", false),
@@ -29,6 +29,7 @@ const WAYS: [(&str, bool); 12] = [
     ("write syncfs", true),
     ("mmap msync", true),
     ("mmap syncfs", true),
+    ("mmap settle", true),
 ];
 
 pub(crate) fn syncs() -> Outcome {
@@ -44,6 +45,9 @@ pub(crate) fn syncs() -> Outcome {
         let mut line = String::new();
         BufReader::new(child.stdout.take().ok_or("there is no output")?).read_line(&mut line)?;
         ensure!(line == "done\n", "{how}: the program failed");
+        if how.ends_with("settle") {
+            disk.settle()?;
+        }
         // In this order, the kernel writes dirty mapped pages back after power has failed.
         disk.go_dark();
         child.kill()?;

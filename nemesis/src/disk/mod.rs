@@ -272,8 +272,9 @@ impl Disk {
     /// Makes all data durable, as the kernel's writeback would after half an idle minute.
     ///
     /// # Errors
-    /// Only if the directory tree is inconsistent.
+    /// If the disk does not respond, or the directory tree is inconsistent.
     pub fn settle(&self) -> Result<(), DiskError> {
+        self.write_back().map_err(DiskError::io("syncing"))?;
         let mut state = self.state();
         state.image.syncs = 0;
         let settled = state.image.settle();

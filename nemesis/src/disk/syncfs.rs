@@ -56,21 +56,27 @@ impl Disk {
         Ok(child)
     }
 
-    /// Does what syncfs(2) promises, for a process that started in `epoch`.
-    fn sync_everything(&self, epoch: u64) -> io::Result<()> {
+    /// Makes the kernel write back the pages that were changed through a shared mapping, without syncing them. It
+    /// blocks while a sync of such a file is stalled.
+    pub(crate) fn write_back(&self) -> io::Result<()> {
         let open_files = {
             let image = &self.state().image;
             image.open_files_below(image.find(ROOT, DATA.as_ref())?)
         };
         apart(|| {
-            // Closing a file makes the kernel write back the pages that were changed through a shared mapping. A file that was
-            // renamed meanwhile is missed.
+            // Closing a file has that effect. A file that was renamed meanwhile is missed.
             for path in open_files {
                 drop(File::open(self.data().join(path)));
             }
-            // This waits for a slow or stalled disk, and fails on a failing one.
-            File::open(&self.root)?.sync_all()
-        })?;
+            Ok(())
+        })
+    }
+
+    /// Does what syncfs(2) promises, for a process that started in `epoch`.
+    fn sync_everything(&self, epoch: u64) -> io::Result<()> {
+        self.write_back()?;
+        // This waits for a slow or stalled disk, and fails on a failing one.
+        apart(|| File::open(&self.root)?.sync_all())?;
         let mut state = self.state();
         match state.image.epoch == epoch {
             true => Ok(state.image.sync_all()?),

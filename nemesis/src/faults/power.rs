@@ -136,7 +136,13 @@ impl Fault for Power {
         let chosen = self.aim.choose(arena, is_alive)?;
         // In parallel, because a disk may be slow.
         let plant = || {
-            let planted = parallel::for_each(&chosen, |node| Ok(disk(arena, *node)?.plant()));
+            let planted = parallel::for_each(&chosen, |node| {
+                let disk = disk(arena, *node)?;
+                // Otherwise no unsynced page of a shared mapping could survive a torn write.
+                Ok(disk
+                    .plant()
+                    .and_then(|planted| disk.write_back().map(|()| planted)))
+            });
             planted.into_iter().collect::<Result<Vec<_>, _>>()
         };
         let cut_power = || parallel::for_each(&chosen, |node| Ok(arena.nodes.cut_power(*node)?));
