@@ -115,7 +115,10 @@ impl Fault for Terminate {
         for target in asked {
             first_error = first_error.and(self.see_off(arena, target, since));
         }
-        first_error.map(|()| self.ended.iter().map(|(node, _)| *node).collect())
+        let crashed = self.died.iter().map(|death| death.node);
+        let mut targets: Vec<Node> = self.ended.iter().map(|(node, _)| *node).chain(crashed).collect();
+        targets.sort_unstable();
+        first_error.map(|()| targets)
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
@@ -142,7 +145,7 @@ impl Fault for Terminate {
         }
         let ended: Vec<Node> = self.ended.iter().map(|(node, _)| *node).collect();
         self.aim.tell(&ended, "terminated", &mut evidence);
-        if self.ended.is_empty() {
+        if self.ended.is_empty() && self.died.is_empty() {
             evidence.add(false, "no node was terminated: none was running".to_owned());
         }
         Ok(evidence)

@@ -148,8 +148,9 @@ fn a_restart_policy_does_not_excuse_a_signal_during_shutdown() {
         &workspace,
         "trap 'kill -USR1 $$' TERM; echo ready; sleep 600 & wait",
     );
-    let (_, output) = workspace.run("script.toml --schedule faults.toml --time-limit 3s", 4);
+    let (results, output) = workspace.run("script.toml --nodes 1 --schedule faults.toml --time-limit 3s", 4);
     assert_contains(&output, &["SIGUSR1"]);
+    assert_eq!(results.faults[0].nodes, ["n1"]);
 }
 
 /// A node with etcd's HTTP gateway, and these requests.
