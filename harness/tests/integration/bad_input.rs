@@ -156,7 +156,7 @@ fn contradictions_are_named() {
         ),
         (
             &["run", "--nemesis", "partition", "--nodes", "1"],
-            "partition is impossible in a cluster of 1 nodes",
+            "partition is impossible in a cluster of 1; use more nodes",
         ),
         (&["run", "--keys", "0"], "the number of keys"),
         (&["run", "--ops-per-key", "0"], "at least 1 op"),

@@ -97,7 +97,7 @@ pub enum DiskError {
     #[error("there is no {DEVICE}")]
     Missing,
     /// FUSE exists, but this user cannot mount it.
-    #[error("FUSE file systems cannot be mounted here: {0}")]
+    #[error("FUSE file systems cannot be mounted: {0}")]
     Unusable(String),
     /// Another I/O operation failed.
     #[error("{step} a disk failed")]
@@ -471,7 +471,7 @@ pub(crate) fn lack(complaint: &str) -> DiskError {
     if !Path::new(DEVICE).exists() {
         return DiskError::Missing;
     }
-    let told = complaint.strip_prefix("FUSE file systems cannot be mounted here: ");
+    let told = complaint.strip_prefix("FUSE file systems cannot be mounted: ");
     DiskError::Unusable(told.unwrap_or(complaint).to_owned())
 }
 

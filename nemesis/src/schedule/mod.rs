@@ -256,7 +256,7 @@ pub enum ScheduleError {
     #[error("a weight is given for {0}, which is not among the requested faults")]
     WeightOfNoFault(FaultKind),
     /// The cluster is too small for every variant of a fault type.
-    #[error("{kind} is impossible in a cluster of {nodes} nodes; use more nodes, or omit it")]
+    #[error("{kind} is impossible in a cluster of {nodes}; use more nodes, or omit it")]
     TooFewNodes {
         /// The fault type.
         kind: FaultKind,
@@ -264,7 +264,7 @@ pub enum ScheduleError {
         nodes: usize,
     },
     /// The cluster is too small for a requested variant.
-    #[error("{variant} is impossible in a cluster of {nodes} nodes; use more nodes, or omit it")]
+    #[error("{variant} is impossible in a cluster of {nodes}; use more nodes, or omit it")]
     NoVariant {
         /// The variant.
         variant: FaultVariant,

@@ -33,6 +33,10 @@ pub(super) fn hints(test: &Test, recorded: &Recorded) -> Vec<String> {
     let has_failed = !recorded.deaths.is_empty() || recorded.after.load_start_ns.is_none();
     let mut hints = container::describe(test);
     hints.extend(missing_ids(test).filter(|_| has_failed));
+    let mut last_lines = recorded.deaths.iter().flat_map(|death| &death.last_lines);
+    if last_lines.any(|line| line.to_ascii_lowercase().contains("address already in use")) {
+        hints.push("hint: Splitbrain uses UDP ports 7701-7709 on each node; if the server needs one of them, give it another port".to_owned());
+    }
     // A write at a follower takes two round trips.
     let is_slow = 4 * test.delay() >= test.op_timeout.0;
     let latency = test

@@ -138,7 +138,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         after.is_out_of_space = true;
 
         after.troubles.push(format!(
-            "{node} filled its fault-injecting disk of 4 GiB or a million files; write less, or make the server preallocate less"
+            "{node} filled its fault-injecting disk of 4 GiB or a million files, on which the holes of sparse files count; write less, or make the server preallocate or map less"
         ));
     }
     let unhealed = match killed.and_then(|()| cluster.keep_data()) {

@@ -164,6 +164,16 @@ impl Observed<'_> {
                     .to_owned()
             } else if let Some(advice) = Kind::of(self.test).fault_advice.filter(|_| injected == scheduled) {
                 advice.to_owned()
+            } else if injected == scheduled
+                && self.kept_down.is_empty()
+                && (unverified.clone()).all(|fault| {
+                    fault
+                        .kind
+                        .parse::<FaultKind>()
+                        .is_ok_and(FaultKind::strikes_clocks)
+                })
+            {
+                "omit a clock fault if the server never reads that clock; otherwise make it last longer, and overlap no other fault".to_owned()
             } else if self.test.schedule_file.is_some() {
                 "change the schedule so that these faults overlap no others, and last longer".to_owned()
             } else if injected < scheduled || unverified.any(overlaps) {

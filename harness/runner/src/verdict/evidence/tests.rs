@@ -197,3 +197,10 @@ fn every_read_mode_must_return_a_written_value() {
     let expected = format!("no {} read returned", run.test.read_modes[1].name);
     run.misses("writes-read-back", &expected, "does not return");
 }
+
+#[test]
+fn an_unverified_clock_fault_suggests_that_the_clock_is_not_read() {
+    let mut run = Run::new("");
+    (run.faults[0].kind, run.faults[0].proven) = ("clock".into(), false);
+    run.misses("faults-took-effect", "was not verified", "never reads that clock");
+}
