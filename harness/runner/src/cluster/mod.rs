@@ -9,6 +9,7 @@ pub(crate) mod corrupted;
 pub(crate) mod cpu_demand;
 pub(crate) mod crashes;
 pub(crate) mod deployment;
+mod descendants;
 pub(crate) mod exec;
 pub(crate) mod external;
 mod fifo;

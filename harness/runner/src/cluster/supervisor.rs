@@ -27,7 +27,7 @@ use super::container::{self, Entered};
 use super::membership::orders;
 use super::readiness::{Output, Probe, Timing, cannot_start, failing_check};
 use super::restarts::{self, Attempt};
-use super::{exec, isolation, sdk};
+use super::{descendants, exec, isolation, sdk};
 
 /// Files in a node's state directory: its plan, whether its set-up is done, and what it waits for (nothing, once it is ready).
 const PLAN: &str = "plan.json";
@@ -242,7 +242,7 @@ impl Supervisor<'_> {
                 continue;
             }
             output.skip();
-            let child = self.spawn(task)?;
+            let child = self.spawn(task, Some(index))?;
             let (mut probe, mut probed) = (self.probe(index, is_first), self.spawned);
             self.running.push((index, child, None));
             // It may become ready and then fail on what the fault left behind.
@@ -395,7 +395,7 @@ impl Supervisor<'_> {
             let shown = prefixes.reduce(|shown, longer| if longer.len() <= 60 { longer } else { shown });
             self.wait_for(&format!("the set-up command `{}`", shown.unwrap_or_default()))?;
             loop {
-                let mut child = self.spawn(task)?;
+                let mut child = self.spawn(task, None)?;
                 while self.container.is_some() && child.try_wait()?.is_none() {
                     self.pause(real(POLL));
                 }
@@ -423,8 +423,12 @@ impl Supervisor<'_> {
         Ok(command)
     }
 
-    fn spawn(&mut self, task: &Task) -> io::Result<Child> {
+    /// A process has an `index` in the plan, and a set-up command has none.
+    fn spawn(&mut self, task: &Task, index: Option<usize>) -> io::Result<Child> {
         let mut command = self.command(task, &task.words)?;
+        if let Some(index) = index.filter(|_| task.repeats) {
+            descendants::tag(&mut command, index);
+        }
         self.spawned += 1;
         sdk::set_variables(
             &mut command,
@@ -508,10 +512,13 @@ impl Supervisor<'_> {
                     self.attempts
                         .insert(index, Attempt::new(status.to_string(), self.probe(index, false)));
                     let waited = due.get_or_insert_with(Instant::now).elapsed();
-                    if waited >= REPEAT_DELAY {
+                    if !descendants::kill(index) && waited >= REPEAT_DELAY {
+                        if self.plan.processes.len() == 1 {
+                            self.container.iter().for_each(Entered::empty_tmpfs);
+                        }
                         eprintln!("splitbrain: restarting `{}` after {status}", task.name);
                         note(self.dir, &format!("`{}` was restarted after {status}", task.name))?;
-                        (child, due) = (self.spawn(task)?, None);
+                        (child, due) = (self.spawn(task, Some(index))?, None);
                     }
                 }
                 Some(status) => return Ok(Some(Some((task.name.clone(), status)))),

@@ -5,7 +5,7 @@ use std::fs::{self, File, Permissions};
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{PermissionsExt as _, lchown, symlink};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown, symlink};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -47,6 +47,8 @@ pub(in crate::cluster) struct Entered {
     user: User,
     /// The pipes for standard output and standard error. A program that reopens `/dev/stdout` would truncate a file.
     pipes: [(File, File); 2],
+    /// The path and the device number of each tmpfs that is empty at a start.
+    tmpfs: Vec<(PathBuf, u64)>,
 }
 
 /// Moves this process into the container. It must have one thread and its own mount namespace. `state` stays where it is.
@@ -66,9 +68,10 @@ pub(in crate::cluster) fn enter(
     let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
     let user = User::find(&runtime.user, root.0)?;
     root.mount_devices()?;
+    let mut tmpfs = vec![root.scratch(Path::new("/dev/shm"))?];
     root.mount_sys(&state.join("sys"))?;
     root.write_network_files(plan.hostname())?;
-    root.mount_volumes(&runtime, &user, is_first)?;
+    tmpfs.extend(root.mount_volumes(&runtime, &user, is_first)?);
     give_files(plan, &user, is_first)?;
     root.bind(&plan.data, &plan.data, false)?;
     root.bind(state, state, false)?;
@@ -100,7 +103,12 @@ pub(in crate::cluster) fn enter(
             Err(errno) => return Err(errno.into()),
         }
     }
-    Ok(Entered { runtime, user, pipes })
+    Ok(Entered {
+        runtime,
+        user,
+        pipes,
+        tmpfs,
+    })
 }
 
 /// Lets the user have the data directory, and the files that the supervisor has just written.
@@ -223,6 +231,12 @@ impl Root<'_> {
         Ok(point)
     }
 
+    /// Mounts a tmpfs to which every user can write. Returns its path and its device number.
+    fn scratch(&self, target: &Path) -> io::Result<(PathBuf, u64)> {
+        let point = self.tmpfs(target, "mode=1777")?;
+        Ok((target.to_owned(), fs::metadata(point)?.dev()))
+    }
+
     fn mount_devices(&self) -> io::Result<()> {
         let dev = self.tmpfs(Path::new("/dev"), "mode=755")?;
         for device in DEVICES
@@ -248,7 +262,7 @@ impl Root<'_> {
         {
             symlink("pts/ptmx", dev.join("ptmx"))?;
         }
-        self.tmpfs(Path::new("/dev/shm"), "mode=1777").map(drop)
+        Ok(())
     }
 
     /// Mounts the host's `/sys`, in which programs find their resource limits, with the node's own network interfaces.
@@ -288,7 +302,13 @@ impl Root<'_> {
         Ok(())
     }
 
-    fn mount_volumes(&self, runtime: &Runtime, user: &User, is_first: bool) -> io::Result<()> {
+    /// Returns the tmpfs mounts among them.
+    fn mount_volumes(
+        &self,
+        runtime: &Runtime,
+        user: &User,
+        is_first: bool,
+    ) -> io::Result<Vec<(PathBuf, u64)>> {
         // Before any mount hides what the image has.
         let is_new =
             |mount: &&super::Mount| is_first || mount.source.as_ref().is_some_and(|volume| !volume.exists());
@@ -304,6 +324,7 @@ impl Root<'_> {
                 .iter()
                 .try_for_each(|volume| volumes::create(mount, volume, &in_image, user.owner()))?;
         }
+        let mut tmpfs = Vec::new();
         for mount in &runtime.mounts {
             match &mount.source {
                 Some(source) => self.bind(
@@ -311,10 +332,10 @@ impl Root<'_> {
                     &mount.target,
                     mount.is_read_only && !is_common_device(source),
                 )?,
-                None => drop(self.tmpfs(&mount.target, "mode=1777")?),
+                None => tmpfs.push(self.scratch(&mount.target)?),
             }
         }
-        Ok(())
+        Ok(tmpfs)
     }
 }
 
@@ -365,7 +386,30 @@ fn make_read_only(point: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Removes the files below a directory that are on this device. Other mounts may be in it, or cover it.
+fn empty(dir: &Path, device: u64) {
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+        let Some(about) = entry.metadata().ok().filter(|it| it.dev() == device) else {
+            continue;
+        };
+        if about.is_dir() {
+            empty(&entry.path(), device);
+            let _ = fs::remove_dir(entry.path());
+        } else {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
+}
+
 impl Entered {
+    /// Empties the container's tmpfs mounts, as a restart does.
+    pub(in crate::cluster) fn empty_tmpfs(&self) {
+        for (dir, device) in &self.tmpfs {
+            empty(dir, *device);
+        }
+        let _ = fs::create_dir_all(&self.runtime.workdir);
+    }
+
     pub(in crate::cluster) fn stop_signal(&self) -> i32 {
         self.runtime.stop_signal
     }

@@ -1,0 +1,84 @@
+//! Kills what a process has left behind before its restart policy starts it again, as Docker and systemd do.
+//!
+//! The node's other processes and commands must survive. A daemon loses its parent, its process group and often its
+//! environment, and cgroups need root. Descendants are therefore tagged with a value of `RLIMIT_LOCKS`, which they
+//! inherit, and which Linux does not enforce.
+
+use std::fs::{self, File};
+use std::os::fd::AsRawFd as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::Command;
+
+use nix::libc;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+
+/// The tag of the process with this index in the plan. It is unique in the sandbox.
+fn tag_of(index: usize) -> libc::rlim_t {
+    (1 << 30) + libc::rlim_t::from(std::process::id()) * 256 + index as libc::rlim_t
+}
+
+/// Tags the process that `command` starts, and its descendants.
+pub(super) fn tag(command: &mut Command, index: usize) {
+    let tag = tag_of(index);
+    let set_limit = move || {
+        // Under a lower hard limit, the process must still start.
+        let _ = getrlimit(Resource::RLIMIT_LOCKS)
+            .and_then(|(_, hard)| setrlimit(Resource::RLIMIT_LOCKS, tag, hard));
+        Ok(())
+    };
+    // SAFETY: the closure makes only two system calls.
+    unsafe { command.pre_exec(set_limit) };
+}
+
+/// Sends SIGKILL to the tagged processes. Returns whether any was still running.
+pub(super) fn kill(index: usize) -> bool {
+    let tag = tag_of(index).to_string();
+    let is_tagged = |dir: &Path| {
+        let limits = fs::read_to_string(dir.join("limits")).unwrap_or_default();
+        let limit = limits
+            .lines()
+            .find_map(|line| line.strip_prefix("Max file locks"));
+        limit.and_then(|it| it.split_whitespace().next()) == Some(tag.as_str())
+    };
+    let mut is_running = false;
+    for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
+        let dir = entry.path();
+        if !is_tagged(&dir) {
+            continue;
+        }
+        let Ok(process) = File::open(&dir) else { continue };
+        let is_zombie = fs::read_to_string(dir.join("status")).is_ok_and(|it| it.contains("State:\tZ"));
+        // The process IDs in a container's `/proc` are not those of the supervisor, so the directory is signalled.
+        let (fd, info) = (process.as_raw_fd(), std::ptr::null::<libc::siginfo_t>());
+        // SAFETY: the descriptor is open, and the call accepts a null pointer.
+        let result = unsafe { libc::syscall(libc::SYS_pidfd_send_signal, fd, libc::SIGKILL, info, 0) };
+        is_running |= result == 0 && !is_zombie;
+    }
+    is_running
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
+
+    use super::*;
+
+    #[test]
+    fn only_the_descendants_of_the_process_are_killed() {
+        let start = |script: &str, index| {
+            let mut command = Command::new("sh");
+            command.args(["-c", script]).stdout(std::process::Stdio::piped());
+            tag(&mut command, index);
+            command.spawn().unwrap()
+        };
+        let (mut parent, mut other) = (start("sleep 60 & exit 1", 0), start("exec sleep 60", 1));
+        parent.wait().unwrap();
+        assert!(kill(0));
+        // The orphan holds the pipe until it exits.
+        std::io::read_to_string(parent.stdout.take().unwrap()).unwrap();
+        assert!(other.try_wait().unwrap().is_none());
+        assert!(kill(1));
+        assert_eq!(other.wait().unwrap().signal(), Some(libc::SIGKILL));
+    }
+}
