@@ -20,7 +20,7 @@ pub(crate) struct Reach {
     pub(crate) without_clients: Vec<Node>,
     /// Whether network faults also affect a node that runs clients.
     pub(crate) has_workloads: bool,
-    /// The files that containers wrote outside their disks: the node, the path in its container, and that in the sandbox.
+    /// The files that nodes wrote outside their disks: the node, the path on it, and that in the sandbox.
     pub(crate) off_disk: Vec<(Node, PathBuf, PathBuf)>,
 }
 
@@ -35,7 +35,7 @@ impl Reach {
         let mut off_disk = Vec::new();
         for node in network.nodes() {
             let files = layer::written(NodeId(node.0))
-                .map_err(|error| host("listing the files of a container", &error))?;
+                .map_err(|error| host("listing the files of a node", &error))?;
             off_disk.extend(files.into_iter().map(|(path, file)| (*node, path, file)));
         }
         Ok(Self {

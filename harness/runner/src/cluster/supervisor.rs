@@ -366,6 +366,8 @@ impl Supervisor<'_> {
             self.await_dependencies()?;
         }
         self.wait_for("its set-up")?;
+        container::layer::note_start(self.dir)
+            .map_err(failed("list the files outside the data directory"))?;
         if self.generation.is_none() {
             isolation::isolate(plan, self.dir).map_err(failed("create the namespaces of the node"))?;
         }

@@ -4,7 +4,7 @@ use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::grudge::CutShape;
 use splitbrain_nemesis::node::{Node, names};
-use splitbrain_nemesis::schedule::{FaultVariant, FileOp, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, FileOp, ScheduledFault};
 use splitbrain_reports::results::{Condition, FaultRecord};
 
 use super::evidence::condition;
@@ -75,6 +75,7 @@ pub(crate) fn conditions(
         running(&faults, &all, reach),
         client_links(&faults, reach),
         disks(test, &faults, reach, files),
+        possibly_elsewhere(test, &faults, reach, files),
     ];
     conditions
         .into_iter()
@@ -194,25 +195,69 @@ fn disk_problems(
         if !faults.iter().any(|fault| fault.targets.contains(&node)) {
             continue;
         }
-        let data = reach
-            .off_disk
-            .iter()
-            .filter(|(of, path, file)| *of == node && !layer::is_diagnostic(path, file));
-        let paths: Vec<String> = data
-            .take(LISTED_MAX)
-            .map(|(_, path, _)| path.display().to_string())
-            .collect();
-        let has_synced = files
-            .iter()
-            .any(|event| event.node == node && event.op == FileOp::Fsync);
-        if !paths.is_empty() {
+        let (paths, has_synced) = (data_off_disk(reach, node), has_synced(files, node));
+        if !paths.is_empty() && has_containers {
             problems.push(format!(
-                "{node} wrote {} outside its volumes, where disk faults have no effect",
-                paths.join(", ")
+                "{node} wrote {paths} outside its volumes, where disk faults have no effect"
             ));
+        } else if !paths.is_empty() && !has_synced {
+            problems.push(format!("{node} synced nothing in its data directory and wrote {paths}, where disk faults have no effect"));
         } else if has_written(&node) && !has_synced && container::shares_volumes(test, node.index()) {
             problems.push(format!("{node} synced nothing on its own volumes, so its data may be on a shared one, where disk faults have no effect"));
         }
     }
     problems
+}
+
+fn has_synced(files: &[FileEvent], node: Node) -> bool {
+    files
+        .iter()
+        .any(|event| event.node == node && event.op == FileOp::Fsync)
+}
+
+/// A list of the first files that a node wrote outside its disk, and that may hold data.
+fn data_off_disk(reach: &Reach, node: Node) -> String {
+    let data = reach
+        .off_disk
+        .iter()
+        .filter(|(of, path, file)| *of == node && !layer::is_diagnostic(path, file));
+    let paths = data
+        .take(LISTED_MAX)
+        .map(|(_, path, _)| path.display().to_string());
+    paths.collect::<Vec<_>>().join(", ")
+}
+
+/// A node without a container can write anywhere, so weaker signs of data outside its disk are a limit.
+fn possibly_elsewhere(test: &Test, faults: &[Injected<'_>], reach: &Reach, files: &[FileEvent]) -> Condition {
+    let lost_power = |node: &Node| {
+        faults.iter().any(|fault| {
+            matches!(
+                fault.scheduled.variant.kind(),
+                FaultKind::Power | FaultKind::TornWrite
+            ) && fault.targets.contains(node)
+        })
+    };
+    let problem = |node: Node| {
+        let paths = data_off_disk(reach, node);
+        let mut written = files.iter().filter(|event| event.node == node).peekable();
+        let has_only_logs = written.peek().is_some() && written.all(|event| layer::is_log(&event.path));
+        match (has_synced(files, node), paths.is_empty()) {
+            (true, false) => Some(format!(
+                "{node} also wrote {paths}, where disk faults have no effect"
+            )),
+            (false, true) if has_only_logs => Some(format!(
+                "{node} synced nothing and wrote only logs in its data directory, so its data may be where disk faults have no effect"
+            )),
+            _ => None,
+        }
+    };
+    let applies = test.spec().is_some_and(|file| !file.has_containers());
+    let nodes = Node::range(test.all_nodes().len() as u16).into_iter();
+    let nodes = nodes.filter(|node| applies && lost_power(node));
+    let problems: Vec<String> = nodes.filter_map(problem).take(1).collect();
+    let advice = || "make the server keep its files in its data directory".to_owned();
+    Condition {
+        required: false,
+        ..condition("data-elsewhere", "", &problems, advice)
+    }
 }

@@ -22,7 +22,7 @@ use nix::unistd::{ForkResult, chdir, dup2_stderr, dup2_stdout, fork, pause, pivo
 use splitbrain_systems::NodePlan;
 
 use super::user::User;
-use super::{Runtime, dns, layer, runtime_file, volumes};
+use super::{Runtime, dns, runtime_file, volumes};
 use crate::cluster::readiness::Timing;
 use crate::cluster::{fifo, sdk};
 use crate::fetch::image::paths::resolve;
@@ -59,7 +59,6 @@ pub(in crate::cluster) fn enter(
     is_upgraded: bool,
 ) -> io::Result<Entered> {
     let runtime: Runtime = serde_json::from_str(&fs::read_to_string(state.join(runtime_file(is_upgraded)))?)?;
-    layer::note_start(state)?;
     umask(Mode::from_bits_truncate(0o022));
     let (root, fds) = (Root(&runtime.root), state.join("fd"));
     fs::create_dir_all(&fds)?;

@@ -1,5 +1,5 @@
-//! The data that a container keeps in its writable layer, which disk faults cannot affect: overlayfs does not accept a FUSE file
-//! system as its upper layer.
+//! The data that disk faults cannot affect: what a container keeps in its writable layer, and any other node in its `/tmp`.
+//! Overlayfs does not accept a FUSE file system as its upper layer.
 //!
 //! Files that are written during a start do not count, because entrypoints generate configuration then. Each start overwrites
 //! modification times, so the supervisor collects the files of the previous one first.
@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -54,16 +55,19 @@ fn collect(state: &Path) -> io::Result<Option<Watch>> {
         return Ok(None);
     };
     let mut watch: Watch = serde_json::from_slice(&stored)?;
+    // Each directory, with its path on the node.
+    let mut dirs = vec![(state.join("tmp"), "tmp")];
     for runtime in [false, true]
         .into_iter()
         .filter_map(|it| fs::read(state.join(runtime_file(it))).ok())
     {
-        let upper = serde_json::from_slice::<Runtime>(&runtime)?
-            .root
-            .with_file_name("upper");
-        for file in written_files(&upper, watch.since) {
-            let path = file.strip_prefix(&upper).unwrap_or(&file);
-            if !is_scratch(path) && watch.files.len() < FILES_MAX {
+        let root = serde_json::from_slice::<Runtime>(&runtime)?.root;
+        dirs.push((root.with_file_name("upper"), ""));
+    }
+    for (dir, on_node) in dirs {
+        for file in written_files(&dir, watch.since) {
+            let path = Path::new(on_node).join(file.strip_prefix(&dir).unwrap_or(&file));
+            if !is_scratch(&path) && watch.files.len() < FILES_MAX {
                 watch.files.insert((Path::new("/").join(path), file));
             }
         }
@@ -71,8 +75,8 @@ fn collect(state: &Path) -> io::Result<Option<Watch>> {
     Ok(Some(watch))
 }
 
-/// Must be called before each start of a container.
-pub(super) fn note_start(state: &Path) -> io::Result<()> {
+/// Must be called before each start of a node.
+pub(in crate::cluster) fn note_start(state: &Path) -> io::Result<()> {
     let Some(mut watch) = collect(state)? else {
         return Ok(());
     };
@@ -87,12 +91,15 @@ pub(in crate::cluster) fn written(node: NodeId) -> io::Result<BTreeSet<(PathBuf,
         .unwrap_or_default())
 }
 
-/// The regular files below `dir` that were modified after a time. Links are not followed.
+/// The regular files below `dir` that were modified after a time. Links and mounts are not followed.
 fn written_files(dir: &Path, since: SystemTime) -> Vec<PathBuf> {
+    let device = fs::metadata(dir).ok().map(|about| about.dev());
     let (mut dirs, mut files) = (vec![dir.to_owned()], Vec::new());
     while let Some(dir) = dirs.pop() {
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-            let Ok(about) = entry.metadata() else { continue };
+            let Some(about) = entry.metadata().ok().filter(|it| Some(it.dev()) == device) else {
+                continue;
+            };
             if about.is_dir() {
                 dirs.push(entry.path());
             } else if about.is_file()
@@ -116,14 +123,39 @@ fn is_scratch(path: &Path) -> bool {
             .any(|extension| path.extension().is_some_and(|it| it == *extension))
 }
 
+/// Whether a path looks like that of a log.
+pub(crate) fn is_log(path: &str) -> bool {
+    let mut words = path.split(['/', '.', '-', '_']);
+    words.any(|word| ["log", "logs", "out"].contains(&word))
+}
+
 /// Whether a file is only a diagnostic log. A write-ahead log may have the same name, but it is read after a crash.
 pub(crate) fn is_diagnostic(path: &Path, file: &Path) -> bool {
-    let is_log = path
-        .to_string_lossy()
-        .split(['/', '.', '-', '_'])
-        .any(|word| ["log", "logs", "out"].contains(&word));
     // Before Linux 5.18, tmpfs has no creation times.
     let times = fs::symlink_metadata(file).and_then(|about| Ok((about.accessed()?, about.created()?)));
     let was_read = times.is_ok_and(|(accessed, created)| accessed > created);
-    is_log && !was_read
+    is_log(&path.to_string_lossy()) && !was_read
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_in_tmp_is_collected_and_temporary_files_are_not() {
+        let state = tempfile::tempdir().unwrap();
+        let watch = Watch {
+            since: SystemTime::UNIX_EPOCH,
+            start_time: Duration::ZERO,
+            files: BTreeSet::new(),
+        };
+        fs::write(state.path().join(WATCH), serde_json::to_vec(&watch).unwrap()).unwrap();
+        fs::create_dir(state.path().join("tmp")).unwrap();
+        for name in ["tmp/snapshot.1", "tmp/server.pid"] {
+            fs::write(state.path().join(name), "1").unwrap();
+        }
+        let files = collect(state.path()).unwrap().unwrap().files;
+        let paths: Vec<PathBuf> = files.into_iter().map(|(path, _)| path).collect();
+        assert_eq!(paths, [Path::new("/tmp/snapshot.1")]);
+    }
 }

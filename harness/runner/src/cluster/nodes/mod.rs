@@ -99,11 +99,9 @@ impl Cluster {
     /// [`Failure::Host`](crate::failure::Failure::Host) if a disk cannot be synced.
     pub(crate) fn settle(&self, system: &dyn System, start_time: Duration) -> Result<()> {
         let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
-        for (plan, at) in self.plans.iter().zip(&self.addrs).take(disks.len()) {
-            if plan.container.is_some() {
-                container::layer::watch(at.id, start_time)
-                    .map_err(|error| host("watching a container", &error))?;
-            }
+        for at in self.addrs.iter().take(disks.len().min(self.plans.len())) {
+            container::layer::watch(at.id, start_time)
+                .map_err(|error| host("watching the files of a node", &error))?;
         }
         let mut disks = disks.iter().filter(|_| !Profile::of(system).syncs_first_start);
         disks
