@@ -166,6 +166,8 @@ pub struct Effects {
     pub unsynced_nodes: Vec<Node>,
     /// What a power failure did to the disks, as nodes and sentences.
     pub data_losses: Vec<(Node, String)>,
+    /// The node whose version was changed, and whether it was upgraded.
+    pub version_change: Option<(Node, bool)>,
 }
 
 /// Why a fault could not be started, observed or stopped: a failure of the harness or the host, never a finding.

@@ -3,7 +3,7 @@
 use super::aim::Aim;
 use super::kill::Kill;
 use super::terminate::Terminate;
-use super::{Arena, Evidence, Fault, FaultError};
+use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::node::{Node, NodeSet};
 use crate::process::NodeState;
 use crate::schedule::{ScheduledFault, UpgradeVariant};
@@ -13,6 +13,7 @@ pub(super) struct Upgrade {
     scheduled: ScheduledFault,
     restart: Option<Box<dyn Fault>>,
     changes: Evidence,
+    effects: Effects,
 }
 
 impl Upgrade {
@@ -22,6 +23,7 @@ impl Upgrade {
             scheduled: scheduled.clone(),
             restart: None,
             changes: Evidence::default(),
+            effects: Effects::default(),
         }
     }
 }
@@ -36,6 +38,10 @@ fn next(variant: UpgradeVariant, upgraded: &[bool]) -> Option<usize> {
 }
 
 impl Fault for Upgrade {
+    fn take_effects(&mut self) -> Effects {
+        std::mem::take(&mut self.effects)
+    }
+
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let all = arena.nodes.nodes();
         let upgraded: Option<Vec<bool>> = all.iter().map(|node| arena.nodes.is_upgraded(*node)).collect();
@@ -46,6 +52,7 @@ impl Fault for Upgrade {
         let was = upgraded[node.index()];
         let now = !was || self.variant == UpgradeVariant::Forward;
         arena.nodes.set_upgraded(node, now)?;
+        self.effects.version_change = (was != now).then_some((node, now));
         let change = match (was, now) {
             (false, _) => "was upgraded",
             (true, false) => "was downgraded",

@@ -31,7 +31,9 @@ pub(crate) struct State {
     /// The failure, told at the end.
     failure: Option<io::Error>,
     pub(crate) faults: BTreeMap<u32, FaultRecord>,
-    /// Those of them that are not healed yet.
+    /// The type and the effects of each healed fault that has any.
+    pub(crate) effects: Vec<(String, Effects)>,
+    /// The faults that are not healed yet.
     active: BTreeSet<u32>,
     /// By how much all faults came later than scheduled, since the first waited for the load.
     pub(crate) postponed: Duration,
@@ -65,6 +67,7 @@ impl NemesisLog {
             failed: false,
             failure: None,
             faults: BTreeMap::new(),
+            effects: Vec::new(),
             active: BTreeSet::new(),
             postponed: Duration::ZERO,
             missed: Vec::new(),
@@ -135,6 +138,9 @@ impl NemesisLog {
                 let effects = events.take_effects(id);
                 let has_effects = effects != Effects::default();
                 self.state().active.remove(&id);
+                let kind = self.state().faults.get(&id).map(|fault| fault.kind.clone());
+                let entry = kind.filter(|_| has_effects).map(|kind| (kind, effects.clone()));
+                self.state().effects.extend(entry);
                 if let Some(fault) = self.state().faults.get_mut(&id) {
                     (fault.stop_asked_ns, fault.stop_ns) = (Some(stop_asked_ns), Some(stop_ns));
                     fault.proven = proven;

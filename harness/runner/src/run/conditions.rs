@@ -9,7 +9,7 @@ use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::failure::Result;
 use crate::verdict::evidence::{self, Observed, condition};
-use crate::verdict::{corruption, elections, reach, suite};
+use crate::verdict::{corruption, elections, reach, suite, upgrades};
 
 pub(super) fn collect(
     test: &Test,
@@ -48,6 +48,7 @@ pub(super) fn collect(
     }
     if let Some(reach) = &after.reach {
         all.extend(reach::conditions(test, reach, faults, &recorded.file_events));
+        all.extend(upgrades::condition(test, &recorded.log.state().effects));
         all.extend(corruption::was_read(&recorded.corrupted_files));
     }
     all.retain(|condition| examined.covers_clients(test) || !condition.name.starts_with("served"));

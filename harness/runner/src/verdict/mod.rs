@@ -12,3 +12,4 @@ pub(crate) mod limits;
 pub(crate) mod reach;
 pub(crate) mod service;
 pub(crate) mod suite;
+pub(crate) mod upgrades;
