@@ -84,6 +84,22 @@ pub(crate) fn check_programs(node: &NodePlan) -> Result<()> {
     }
 }
 
+/// Rejects an upgrade after which every node would run as before.
+pub(crate) fn check_differs(old: &[NodePlan], new: &[NodePlan]) -> Result<()> {
+    let at_restart = |node: &NodePlan| {
+        let mut node = node.clone();
+        node.files.retain(|(_, _, once)| !once);
+        node.before_start.clear();
+        serde_json::to_value(node).ok()
+    };
+    match old.iter().map(at_restart).eq(new.iter().map(at_restart)) {
+        true => Err(contradiction(
+            "--upgrade-to changes no command, environment or image, and no file that is written at a restart; use the new value in one of them, or set `once = false` in its [[file]]",
+        )),
+        false => Ok(()),
+    }
+}
+
 /// What both versions must have in common.
 fn layout(system: &dyn System) -> impl PartialEq {
     let properties = system.properties();
@@ -98,5 +114,31 @@ fn layout(system: &dyn System) -> impl PartialEq {
             )),
         ),
         None => (system.name().split('@').next().unwrap_or_default(), None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_upgrade_must_change_what_a_restart_uses() {
+        let plan = |content: &str, once| {
+            [NodePlan {
+                name: "n1".to_owned(),
+                ip: [10, 77, 0, 1].into(),
+                data: "data".into(),
+                dir: ".".into(),
+                unprivileged: false,
+                files: vec![("start.sh".into(), content.to_owned(), once)],
+                before_start: Vec::new(),
+                processes: Vec::new(),
+                container: None,
+                test_templates: None,
+                awaits: Vec::new(),
+            }]
+        };
+        assert!(check_differs(&plan("old", true), &plan("new", true)).is_err());
+        assert!(check_differs(&plan("old", false), &plan("new", false)).is_ok());
     }
 }

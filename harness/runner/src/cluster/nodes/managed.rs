@@ -26,7 +26,7 @@ use crate::config::catalog;
 use crate::config::minority::corruptible_nodes;
 use crate::config::profile::Profile;
 use crate::config::test_file::Test;
-use crate::config::upgrade::{check_programs, upgraded};
+use crate::config::upgrade::{check_differs, check_programs, upgraded};
 use crate::failure::{Failure, Result, host};
 use crate::fetch;
 use crate::store::RunFolder;
@@ -92,7 +92,7 @@ fn build(test: &Test, system: &'static dyn System, run: &RunFolder) -> Result<Cl
     if let Some(spec) = system.spec() {
         builder.prepare_suite(&mut cluster, spec)?;
         builder.prepare_supervisors(&mut cluster, spec)?;
-        builder.prepare_upgrade(&mut cluster)?;
+        builder.prepare_upgrade(&mut cluster, spec)?;
     }
     builder.prepare_processes(&mut cluster)?;
     Ok(cluster)
@@ -227,11 +227,14 @@ impl Builder<'_> {
     }
 
     /// Stores the plans of the new version.
-    fn prepare_upgrade(&self, cluster: &mut Cluster) -> Result<()> {
+    fn prepare_upgrade(&self, cluster: &mut Cluster, old: &SystemSpec) -> Result<()> {
         let Some((new, spec)) = self.upgrade.as_ref().and_then(|new| Some((new, new.spec()?))) else {
             return Ok(());
         };
         let Plan { mut nodes, hosts, .. } = self.plan(spec, new)?;
+        if self.test.nemesis.contains(&FaultKind::Upgrade) && !nodes.is_empty() {
+            check_differs(&self.plan(old, self.test)?.nodes, &nodes)?;
+        }
         if !cluster.versions.is_empty() {
             cluster.versions.push((spec, hosts));
         }
