@@ -42,6 +42,7 @@
 
 mod apart;
 mod content;
+mod exits;
 mod fuse;
 mod image;
 mod inode;
@@ -75,7 +76,6 @@ pub use losses::{DATA_LOSS, NO_SYNC};
 pub use power::{Lost, Model, Tail};
 pub use probe::Planted;
 
-use crate::process::Death;
 use crate::rng;
 use content::Content;
 use image::{Image, ROOT};
@@ -86,8 +86,6 @@ use state::State;
 const CAPACITY: u64 = 4 << 30;
 /// The node's directory on the disk. The files next to it are probes.
 const DATA: &str = "data";
-/// The exit status of a Rust program that panicked.
-const PANICKED: i32 = 101;
 const DEVICE: &str = "/dev/fuse";
 
 /// Why a disk is unavailable.
@@ -394,20 +392,6 @@ impl Disk {
         } = corrupted;
         let unchanged = state.image.file(*ino).is_ok_and(|file| file.now == *after);
         unchanged && state.image.replace(*ino, before.clone()).is_ok()
-    }
-
-    /// Whether a fault of this disk explains an exit. That requires a disk that is corrupted or has rejected requests,
-    /// and a process that logged a message and exited with a nonzero status. A panic, a signal or a silent exit is a
-    /// crash.
-    #[must_use]
-    pub fn excuses(&self, death: &Death) -> bool {
-        let state = self.state();
-        let struck = state.refusal.is_some() && state.refused > 0 || state.corrupted;
-        let failed_cleanly = death
-            .status
-            .code()
-            .is_some_and(|code| code != 0 && code != PANICKED);
-        struck && failed_cleanly && !death.last_lines.is_empty()
     }
 }
 

@@ -14,6 +14,7 @@ use super::image::Image;
 use super::inode::{Body, File, Ino, Owner};
 use crate::events::Events;
 use crate::node::Node;
+use crate::process::LogMark;
 
 /// The offset of the reader number in a handle. The lower bits hold the epoch.
 const READER_BITS: u32 = 32;
@@ -24,6 +25,8 @@ pub(super) struct State {
     pub(super) refusal: Option<Refusal>,
     /// The number of the node's requests that the current fault has rejected.
     pub(super) refused: u64,
+    /// The end of the node's logs when that fault was injected.
+    pub(super) logs: Option<LogMark>,
     pub(super) sync_delay: Option<Duration>,
     /// Whether syncs are blocked.
     pub(super) stalled: bool,
@@ -67,6 +70,7 @@ impl State {
             image,
             refusal: None,
             refused: 0,
+            logs: None,
             sync_delay: None,
             stalled: false,
             corrupted: false,

@@ -68,7 +68,7 @@ use crate::impair::ImpairError;
 use crate::membership::Membership;
 use crate::network::Network;
 use crate::node::{Node, NodeSet};
-use crate::process::{Death, NodeState, Nodes, ProcessError};
+use crate::process::{Death, LogMark, NodeState, Nodes, ProcessError};
 use crate::schedule::{
     ClockVariant, DRIFT, DriftVariant, FaultVariant, FileCorruption, Moments, ScheduledFault,
 };
@@ -380,6 +380,11 @@ pub(crate) fn is_excused(arena: Arena<'_>, death: &Death) -> bool {
         .data(death.node)
         .is_some_and(|data| data.is_corrupted());
     is_corrupted || death.is_for_want_of_memory() || disk.is_some_and(|disk| disk.excuses(death))
+}
+
+/// The current end of a node's logs.
+fn log_mark(arena: Arena<'_>, node: Node) -> LogMark {
+    LogMark::new(arena.nodes.all_logs(node), arena.nodes.disk(node).as_ref())
 }
 
 /// The disk of a node.

@@ -88,7 +88,9 @@ impl Fault for Refusing {
             free && matches!(state, NodeState::Running { .. })
         };
         for node in self.aim.choose(arena, fits)? {
-            if disk(arena, node)?.refuse(self.refusal) {
+            let disk = disk(arena, node)?;
+            disk.mark_logs(super::log_mark(arena, node));
+            if disk.refuse(self.refusal) {
                 self.struck.push(node);
             }
         }

@@ -9,6 +9,7 @@ mod clock;
 mod death;
 mod descendants;
 mod group;
+mod log_mark;
 mod log_tail;
 mod memory;
 mod nodes;
@@ -34,6 +35,7 @@ pub use candor::Candor;
 pub use clock::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading};
 pub use death::Death;
 pub use descendants::Exited;
+pub(crate) use log_mark::LogMark;
 pub use log_tail::{fatal_message, last_lines, reason_for_exit};
 pub use memory::Memory;
 pub use nodes::{NodeProcesses, Nodes};
@@ -168,6 +170,8 @@ pub struct NodeProcess {
     /// The command of the inactive version, if there are two, and whether `command` is the new one.
     other_version: Option<(Command, bool)>,
     logs: LogFiles,
+    /// The files to which its programs log, besides their output.
+    other_logs: Vec<PathBuf>,
     /// The sizes of the logs at the last start.
     logs_before: log_tail::Lengths,
     clock: Option<ClockControl>,
@@ -208,6 +212,7 @@ impl NodeProcess {
             command,
             other_version: None,
             logs,
+            other_logs: Vec::new(),
             logs_before: log_tail::Lengths::default(),
             clock: None,
             disk: None,
@@ -219,6 +224,18 @@ impl NodeProcess {
             forwards_termination: false,
             state: State::Down,
         })
+    }
+
+    /// Sets the files to which its programs log, besides their output. A file name may contain `*`.
+    #[must_use]
+    pub fn with_other_logs(mut self, paths: Vec<PathBuf>) -> Self {
+        self.other_logs = paths;
+        self
+    }
+
+    fn all_logs(&self) -> Vec<PathBuf> {
+        let output = [self.logs.stderr.clone(), self.logs.stdout.clone()];
+        [&output[..], &self.other_logs[..]].concat()
     }
 
     /// Gives the node a clock that faults can skew.

@@ -1,5 +1,6 @@
 //! The processes of all nodes, shared between the conductor and the harness.
 
+use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
 use super::{
@@ -92,6 +93,12 @@ pub trait Nodes: Sync {
 
     /// Its log files.
     fn logs(&self, node: Node) -> Option<LogFiles>;
+
+    /// The same, and the [other files](NodeProcess::with_other_logs) to which it logs.
+    fn all_logs(&self, node: Node) -> Vec<PathBuf> {
+        self.logs(node)
+            .map_or_else(Vec::new, |logs| vec![logs.stderr, logs.stdout])
+    }
 
     /// Whether it starts the new one of two versions; `None` if it has only one.
     fn is_upgraded(&self, node: Node) -> Option<bool>;
@@ -300,6 +307,11 @@ impl Nodes for NodeProcesses {
 
     fn logs(&self, node: Node) -> Option<LogFiles> {
         self.with(node, |process| Ok(process.logs.clone())).ok()
+    }
+
+    fn all_logs(&self, node: Node) -> Vec<PathBuf> {
+        self.with(node, |process| Ok(process.all_logs()))
+            .unwrap_or_default()
     }
 
     fn is_upgraded(&self, node: Node) -> Option<bool> {

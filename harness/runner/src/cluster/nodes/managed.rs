@@ -300,11 +300,8 @@ impl Builder<'_> {
         Ok(command)
     }
 
-    /// The data directory of a node whose files may be corrupted.
-    fn corruptible_data(&self, cluster: &Cluster, node: Node) -> Result<Option<DataDirectory>> {
-        if !self.corruptible.contains(&node) {
-            return Ok(None);
-        }
+    /// The files that `logs` names for a node.
+    fn log_paths(&self, cluster: &Cluster, node: Node) -> Result<Vec<PathBuf>> {
         let host = cluster.hosts().and_then(|hosts| hosts.0.get(node.index()));
         let logs = self
             .test
@@ -312,9 +309,7 @@ impl Builder<'_> {
             .zip(host)
             .map(|(spec, host)| spec.log_paths(host));
         let logs = logs.transpose().map_err(|error| Failure::Usage(error.message))?;
-        Ok(Some(
-            DataDirectory::new(self.data(node)).without_logs(logs.unwrap_or_default()),
-        ))
+        Ok(logs.unwrap_or_default())
     }
 
     fn process(&self, cluster: &Cluster, node: Node, mount: Option<&Mount>) -> Result<NodeProcess> {
@@ -324,10 +319,16 @@ impl Builder<'_> {
             stderr: self.run.node(&name).join("stderr.log"),
         };
         let (is_supervised, plan) = (cluster.set_up.is_some(), cluster.plans.get(node.index()));
+        let other_logs = self.log_paths(cluster, node)?;
+        let data = self
+            .corruptible
+            .contains(&node)
+            .then(|| DataDirectory::new(self.data(node)).without_logs(other_logs.clone()));
         let mut process = NodeProcess::new(node, self.command(cluster, node, test)?, logs, namespace)
             .map_err(unprepared)?
             .with_disk(mount.map(|mount| mount.disk().clone()))
-            .with_data(self.corruptible_data(cluster, node)?)
+            .with_data(data)
+            .with_other_logs(other_logs)
             .supervising(is_supervised)
             .forwarding_termination(plan.is_some_and(|plan| plan.container.is_some()))
             // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.
