@@ -228,6 +228,20 @@ pub(crate) fn memory() -> Outcome {
     cluster.processes.start(LEADER)?;
     cluster.wait_until_answers(LEADER)?;
 
+    // The message is on stdout, and the exit follows the fault.
+    let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
+    let mut stream = connect()?;
+    fault.start(arena)?;
+    stream.write_all(b"print out of memory\n")?;
+    BufReader::new(&stream).read_line(&mut String::new())?;
+    fault.stop(arena)?;
+    ensure!(!fault.is_settled(arena)?, "the exit was not awaited");
+    stream.write_all(b"die 3\n")?;
+    cluster.wait_for_death(LEADER)?;
+    ensure!(fault.is_settled(arena)?, "the exit was not noticed");
+    ensure_proven(&fault.evidence_after(arena)?)?;
+    cluster.wait_until_answers(LEADER)?;
+
     // A death that does not name the want of memory is a finding.
     let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
     let mut stream = connect()?;

@@ -152,6 +152,10 @@ fn answer(mut stream: &TcpStream, log: &Mutex<Option<Log>>) -> std::io::Result<(
                 taken.resize(taken.len() + bytes.parse::<usize>().unwrap_or(0), 0);
                 format!("{} bytes", taken.len())
             }
+            Some(("print", text)) => {
+                println!("{text}");
+                "printed".to_owned()
+            }
             Some(("die", code)) => {
                 eprintln!("told to die with {code}");
                 std::process::exit(code.parse().unwrap_or(1));

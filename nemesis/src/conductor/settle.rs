@@ -32,10 +32,12 @@ impl Conductor<'_> {
     fn inject(&mut self, index: usize) -> Result<(), ConductError> {
         let kind = self.parts[index].event.variant.kind();
         let is_busy = |part: &Part<'_>| {
-            let at_work = matches!(
-                part.state,
-                PartState::Coming { .. } | PartState::InForce { .. } | PartState::Going { .. }
-            );
+            let at_work = match part.state {
+                PartState::Coming { .. } | PartState::InForce { .. } => true,
+                // Such a fault is no longer in effect, and only watches its nodes.
+                PartState::Going { .. } => !matches!(kind, FaultKind::Memory),
+                _ => false,
+            };
             at_work && part.event.variant.kind() == kind
         };
         if !kind.may_overlap(self.parts[index].event.at.is_some()) && self.parts.iter().any(is_busy) {

@@ -1,7 +1,7 @@
 //! Memory exhaustion: the processes of a node keep their memory, but the kernel rejects every new mapping.
 //!
 //! A node may continue, or exit with an out-of-memory message. Such an exit is expected, and the node is restarted when
-//! the fault ends.
+//! the fault ends. A node that has logged such a message may also exit shortly afterwards.
 //!
 //! The fault is confirmed if the kernel reports that each process is above its limit until the end, or if the first
 //! process exited with such a message. After healing, the kernel must report that the limit is lifted, or a new process
@@ -15,12 +15,14 @@ use splitbrain_clock::real;
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError, is_excused};
 use crate::node::Node;
-use crate::process::{Death, Memory, NodeState, ProcessError};
+use crate::process::{Death, LogMark, Memory, NodeState, ProcessError, names_want_of_memory};
 
 /// How long a process takes to exit, on an idle CPU, if an allocation failed just before the limit was lifted.
 const LAST_GASP: Duration = Duration::from_millis(50);
 /// The limit on that wait on a busy machine, where it continues while any thread of the process is runnable.
 const LAST_GASP_MAX: Duration = Duration::from_secs(2);
+/// How long after the fault a process that logged a failed allocation may exit, for example after a heap dump.
+const LATE_EXIT: Duration = Duration::from_secs(5);
 
 /// A memory exhaustion fault.
 pub(super) struct NoMemory {
@@ -30,6 +32,12 @@ pub(super) struct NoMemory {
     healed: Vec<(Node, u32)>,
     /// The chosen nodes that crashed before the injection.
     too_late: Vec<Death>,
+    /// The end of each chosen node's logs at the injection.
+    logs: Vec<(Node, LogMark)>,
+    /// The healed processes that may still exit, each with its deadline.
+    exiting: Vec<(Node, u32, Instant)>,
+    /// The evidence of healing. It is collected at once, because the next fault may begin while a process is exiting.
+    after: Evidence,
 }
 
 impl NoMemory {
@@ -39,6 +47,9 @@ impl NoMemory {
             struck: Vec::new(),
             healed: Vec::new(),
             too_late: Vec::new(),
+            logs: Vec::new(),
+            exiting: Vec::new(),
+            after: Evidence::default(),
         }
     }
 
@@ -95,7 +106,7 @@ impl NoMemory {
     fn start_again(&self, arena: Arena<'_>) -> Result<(), FaultError> {
         for (node, pid) in &self.healed {
             match arena.nodes.state(*node)? {
-                NodeState::Died(death) if death.pid == *pid && is_excused(arena, &death) => {
+                NodeState::Died(death) if is_expected(arena, &death, *pid) => {
                     arena.nodes.start(*node)?;
                 }
                 _ => {}
@@ -103,12 +114,33 @@ impl NoMemory {
         }
         Ok(())
     }
+
+    fn observe_healing(&self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
+        let mut evidence = Evidence::default();
+        for (node, pid) in &self.healed {
+            match arena.nodes.memory(*node) {
+                Ok(memory) if memory.pid == *pid => {
+                    let sentence = format!("{node} survived and can allocate memory again");
+                    evidence.add(memory.denied == 0, sentence);
+                }
+                Ok(memory) => evidence.add(true, format!("{node} restarted as process {}", memory.pid)),
+                // Another fault keeps it down.
+                Err(ProcessError::NotRunning(_)) => {}
+                Err(ProcessError::Died(death)) => {
+                    evidence.add_death(arena, "after the memory limit was lifted", &death);
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(evidence)
+    }
 }
 
 impl Fault for NoMemory {
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let is_running = |_, state: &NodeState| matches!(state, NodeState::Running { .. });
         for node in self.aim.choose(arena, is_running)? {
+            self.logs.push((node, super::log_mark(arena, node)));
             match arena.nodes.deny_memory(node) {
                 Ok(pid) => self.struck.push((node, pid)),
                 // Another fault will restart it.
@@ -151,26 +183,47 @@ impl Fault for NoMemory {
             }
         }
         self.await_last_gasps(arena);
-        first_error.and(self.start_again(arena))
-    }
-
-    fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
-        let mut evidence = Evidence::default();
+        first_error.and(self.start_again(arena))?;
+        self.after = self.observe_healing(arena)?;
+        let deadline = Instant::now() + LATE_EXIT;
         for (node, pid) in &self.healed {
-            match arena.nodes.memory(*node) {
-                Ok(memory) if memory.pid == *pid => {
-                    let sentence = format!("{node} survived and can allocate memory again");
-                    evidence.add(memory.denied == 0, sentence);
-                }
-                Ok(memory) => evidence.add(true, format!("{node} restarted as process {}", memory.pid)),
-                // Another fault keeps it down.
-                Err(ProcessError::NotRunning(_)) => {}
-                Err(ProcessError::Died(death)) => {
-                    evidence.add_death(arena, "after the memory limit was lifted", &death);
-                }
-                Err(error) => return Err(error.into()),
+            let marks = self.logs.iter().filter(|(of, _)| of == node);
+            if marks
+                .flat_map(|(_, mark)| mark.lines())
+                .any(|line| names_want_of_memory(&line))
+            {
+                self.exiting.push((*node, *pid, deadline));
             }
         }
-        Ok(evidence)
+        Ok(())
     }
+
+    fn is_settled(&mut self, arena: Arena<'_>) -> Result<bool, FaultError> {
+        for (node, pid, deadline) in std::mem::take(&mut self.exiting) {
+            match arena.nodes.state(node)? {
+                NodeState::Running { pid: now } | NodeState::Paused { pid: now }
+                    if now == pid && Instant::now() < deadline =>
+                {
+                    self.exiting.push((node, pid, deadline));
+                }
+                NodeState::Died(death) if death.is_for_want_of_memory() => {
+                    self.after
+                        .add_death(arena, "after the memory limit was lifted", &death);
+                    arena.nodes.start(node)?;
+                    self.after.extend(super::runs_again(arena, node, pid)?);
+                }
+                _ => {}
+            }
+        }
+        Ok(self.exiting.is_empty())
+    }
+
+    fn evidence_after(&mut self, _arena: Arena<'_>) -> Result<Evidence, FaultError> {
+        Ok(self.after.clone())
+    }
+}
+
+/// Whether the fault that limited the process `pid` restarts the node. Behind a wrapper, another process has died.
+fn is_expected(arena: Arena<'_>, death: &Death, pid: u32) -> bool {
+    death.is_for_want_of_memory() || death.pid == pid && is_excused(arena, death)
 }

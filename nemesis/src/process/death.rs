@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 use crate::node::Node;
 
 /// Phrases in the output of a process that failed to allocate memory.
-const WANT_OF_MEMORY: [&str; 8] = [
+const WANT_OF_MEMORY: [&str; 14] = [
     "memory allocation",
     "allocate memory",
     "out of memory",
@@ -17,6 +17,12 @@ const WANT_OF_MEMORY: [&str; 8] = [
     "spawn thread",
     "spawn worker thread",
     "create native thread",
+    "start new thread",
+    "pthread_create",
+    "bad_alloc",
+    "failed to allocate",
+    "insufficient memory",
+    "enomem",
 ];
 
 /// A node's process that exited unexpectedly.
@@ -30,7 +36,8 @@ pub struct Death {
     pub program: Option<String>,
     /// Its exit status.
     pub status: ExitStatus,
-    /// The last lines that it wrote to stderr, or to stdout if stderr is empty.
+    /// The last lines that it wrote to stderr, or to stdout if stderr is empty. Under a memory fault, a line
+    /// of any log that reports a failed allocation precedes them.
     pub last_lines: Vec<String>,
     /// Whether it had been denied memory by a fault.
     pub had_no_memory: bool,
@@ -55,7 +62,7 @@ impl Death {
     }
 
     /// Whether a memory fault explains the exit: the fault was active, and the last log lines report a failure to
-    /// allocate memory or a thread, whose stack needs memory. The messages of Rust, the C library, Go, Java and Python
+    /// allocate memory or a thread, whose stack needs memory. The messages of Rust, C, C++, Go, Java and Python
     /// are recognized.
     #[must_use]
     pub fn is_for_want_of_memory(&self) -> bool {
@@ -95,7 +102,21 @@ impl std::fmt::Display for Death {
     }
 }
 
-fn names_want_of_memory(line: &str) -> bool {
+/// Whether a log line reports a failed allocation.
+pub(crate) fn names_want_of_memory(line: &str) -> bool {
     let line = line.to_ascii_lowercase();
     WANT_OF_MEMORY.iter().any(|words| line.contains(words))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_allocations_of_common_runtimes_are_recognized() {
+        assert!(names_want_of_memory("  what():  std::bad_alloc"));
+        assert!(names_want_of_memory("runtime/cgo: pthread_create failed"));
+        assert!(names_want_of_memory("RuntimeError: can't start new thread"));
+        assert!(!names_want_of_memory("started a thread, with 5 MB of memory"));
+    }
 }

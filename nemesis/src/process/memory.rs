@@ -13,7 +13,9 @@ use procfs::FromRead as _;
 use procfs::process::{LimitValue, Limits, Status};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
-use super::{BEGINNING_MAX, NodeProcess, ProcessError, SIGNAL_PATIENCE, SIGNAL_POLL, State, threads};
+use super::{
+    BEGINNING_MAX, LogMark, NodeProcess, ProcessError, SIGNAL_PATIENCE, SIGNAL_POLL, State, threads,
+};
 
 /// The limit during the fault, in bytes, which is less than any process has mapped.
 const NOTHING: u64 = 4096;
@@ -122,6 +124,7 @@ impl NodeProcess {
     pub fn deny_memory(&mut self) -> Result<u32, ProcessError> {
         self.wait_until_begun()?;
         let pid = self.memory()?.pid;
+        self.logs_at_denial = LogMark::new(self.all_logs(), self.disk.as_ref());
         let deadline = Instant::now() + SIGNAL_PATIENCE;
         loop {
             let mut free = self.limits()?;

@@ -34,6 +34,7 @@ use nix::sys::signal::Signal;
 pub use candor::Candor;
 pub use clock::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading};
 pub use death::Death;
+pub(crate) use death::names_want_of_memory;
 pub use descendants::Exited;
 pub(crate) use log_mark::LogMark;
 pub use log_tail::{fatal_message, last_lines, reason_for_exit};
@@ -174,6 +175,8 @@ pub struct NodeProcess {
     other_logs: Vec<PathBuf>,
     /// The sizes of the logs at the last start.
     logs_before: log_tail::Lengths,
+    /// The end of all logs when it was last denied memory.
+    logs_at_denial: LogMark,
     clock: Option<ClockControl>,
     disk: Option<Disk>,
     data: Option<DataDirectory>,
@@ -214,6 +217,7 @@ impl NodeProcess {
             logs,
             other_logs: Vec::new(),
             logs_before: log_tail::Lengths::default(),
+            logs_at_denial: LogMark::default(),
             clock: None,
             disk: None,
             data: None,

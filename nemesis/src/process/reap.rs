@@ -1,6 +1,8 @@
 //! Detecting that a node has exited, and whether that was a crash.
 
-use super::{Death, Exited, NodeProcess, ProcessError, SIGNAL_PATIENCE, State, descendants};
+use super::{
+    Death, Exited, NodeProcess, ProcessError, SIGNAL_PATIENCE, State, descendants, names_want_of_memory,
+};
 use nix::sys::signal::Signal;
 use splitbrain_clock::real;
 use std::os::unix::process::ExitStatusExt;
@@ -71,14 +73,21 @@ impl NodeProcess {
         program: Option<String>,
         status: ExitStatus,
     ) -> ProcessError {
-        let last_lines = self.logs_before.last_lines(&self.logs);
+        let mut last_lines = self.logs_before.last_lines(&self.logs);
+        let had_no_memory = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty());
+        if had_no_memory && !last_lines.iter().any(|line| names_want_of_memory(line)) {
+            let mut lines = self.logs_at_denial.lines().into_iter();
+            if let Some(line) = lines.rfind(|line| names_want_of_memory(line)) {
+                last_lines.insert(0, line);
+            }
+        }
         let death = Death {
             node: self.node,
             pid,
             program,
             status,
             last_lines,
-            had_no_memory: matches!(&self.state, State::Up { denied, .. } if !denied.is_empty()),
+            had_no_memory,
         };
         self.data.iter().for_each(|data| data.record_exit(&death));
         self.state = State::Died(death.clone());
