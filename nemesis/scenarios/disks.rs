@@ -36,6 +36,9 @@ fn heal(cluster: &Cluster, fault: &mut dyn Fault) -> Outcome {
     let arena = cluster.arena(&leader);
     ensure_proven(&fault.evidence_during(arena)?)?;
     fault.stop(arena)?;
+    while !fault.is_settled(arena)? {
+        std::thread::sleep(Duration::from_millis(10));
+    }
     ensure_proven(&fault.evidence_after(arena)?)?;
     cluster.wait_until_all_answer()
 }
@@ -204,6 +207,34 @@ pub(crate) fn refusing() -> Outcome {
         );
         cluster.processes.start(LEADER)?;
         cluster.wait_until_answers(LEADER)?;
+    }
+    Ok(())
+}
+
+/// A node that survives a rejected request is restarted only if it acknowledges no more updates.
+pub(crate) fn surviving() -> Outcome {
+    let cluster = Cluster::start_on_disks(3)?;
+    let (arena, events) = (cluster.arena(&leader), cluster.network.events());
+    let disk = cluster.processes.disk(LEADER).ok_or("there is no disk")?;
+    for keeps_serving in [true, false] {
+        let pid = cluster.wait_until_answers(LEADER)?;
+        let mut fault = build(FaultVariant::DiskFull(NodeSet::Primaries), 1);
+        strike_leader(&cluster, fault.as_mut())?;
+        // The disk counts the requests of every process but this one as the node's.
+        let mut touch = std::process::Command::new("touch");
+        let output = touch.arg(disk.data().join("new")).output()?;
+        ensure!(!output.status.success(), "the disk is not full");
+        fault.stop(arena)?;
+        while !fault.is_settled(arena)? {
+            if keeps_serving {
+                events.count_update(LEADER);
+            }
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        let evidence = fault.evidence_after(arena)?;
+        ensure_proven(&evidence)?;
+        let is_same = cluster.wait_until_answers(LEADER)? == pid;
+        ensure!(is_same == keeps_serving, "{evidence:?}");
     }
     Ok(())
 }

@@ -98,6 +98,7 @@ fn inside(scenario: &[&str]) -> Outcome {
         ["stalled"] => disks::stalled(),
         ["torn-write"] => disks::torn_write(),
         ["refusing"] => disks::refusing(),
+        ["surviving"] => disks::surviving(),
         ["slow-disk"] => disks::slow_disk(),
         ["corrupt-file"] => disks::corrupt_file(),
         ["unnoticed"] => disks::unnoticed(),

@@ -35,7 +35,10 @@ impl Conductor<'_> {
             let at_work = match part.state {
                 PartState::Coming { .. } | PartState::InForce { .. } => true,
                 // Such a fault is no longer in effect, and only watches its nodes.
-                PartState::Going { .. } => !matches!(kind, FaultKind::Memory),
+                PartState::Going { .. } => !matches!(
+                    kind,
+                    FaultKind::Memory | FaultKind::DiskFull | FaultKind::DiskError
+                ),
                 _ => false,
             };
             at_work && part.event.variant.kind() == kind

@@ -33,10 +33,30 @@ const DISK_ERRORS: [&str; 9] = [
     "bus error",
 ];
 
+/// Extends the excuse of a healed fault until it is dropped.
+pub(crate) struct GracePeriod(Disk);
+
+impl Drop for GracePeriod {
+    fn drop(&mut self) {
+        self.0.state().grace_periods -= 1;
+    }
+}
+
 impl Disk {
-    /// Sets the position from which a node's logs can explain its exit.
+    /// Sets the position from which a node's logs can explain its exit, unless an earlier fault still needs its own.
     pub(crate) fn mark_logs(&self, mark: LogMark) {
-        self.state().logs = Some(mark);
+        let mut state = self.state();
+        if state.grace_periods == 0 {
+            state.logs = Some(mark);
+        }
+    }
+
+    /// Stops rejecting requests, but keeps excusing an exit.
+    pub(crate) fn accept_with_grace_period(&self) -> GracePeriod {
+        let mut state = self.state();
+        state.refusal = None;
+        state.grace_periods += 1;
+        GracePeriod(self.clone())
     }
 
     /// Whether a fault of this disk explains an exit. That requires a disk that is corrupted or has rejected requests,
@@ -45,7 +65,7 @@ impl Disk {
     #[must_use]
     pub fn excuses(&self, death: &Death) -> bool {
         let state = self.state();
-        let has_rejected = state.refusal.is_some() && state.refused > 0;
+        let has_rejected = state.refusal.is_some() && state.refused > 0 || state.grace_periods > 0;
         let (is_corrupted, mark) = (state.corrupted, state.logs.clone());
         drop(state);
         if is_corrupted {

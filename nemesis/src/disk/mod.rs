@@ -72,6 +72,7 @@ use nix::sys::statvfs::statvfs;
 use std::os::fd::AsRawFd as _;
 
 use apart::apart;
+pub(crate) use exits::GracePeriod;
 pub use losses::{DATA_LOSS, NO_SYNC};
 pub use power::{Lost, Model, Tail};
 pub use probe::Planted;
@@ -346,6 +347,16 @@ impl Disk {
             state.refusal = None;
         }
         untouched
+    }
+
+    /// The number of the node's successful writes.
+    pub(crate) fn writes(&self) -> u64 {
+        self.state().writes
+    }
+
+    /// Whether a file is corrupted.
+    pub(crate) fn is_corrupted(&self) -> bool {
+        self.state().corrupted
     }
 
     /// Whether the node got `ENOSPC` because it reached the limits of this disk, and not from a fault.

@@ -30,6 +30,8 @@ pub struct Events(Arc<Shared>);
 struct Shared {
     state: Mutex<State>,
     fired: Condvar,
+    /// How many updates each node has executed for its clients.
+    updates: Mutex<BTreeMap<Node, u64>>,
     /// These flags let frequent events avoid the lock.
     awaits_ack: AtomicBool,
     watches_files: AtomicBool,
@@ -253,6 +255,17 @@ impl Events {
         }) {
             self.fire(&mut state, node, "when", format!("became {role}"));
         }
+    }
+
+    /// Counts a successful update whose request `node` is known to have received.
+    pub fn count_update(&self, node: Node) {
+        let mut updates = self.0.updates.lock().unwrap_or_else(PoisonError::into_inner);
+        *updates.entry(node).or_default() += 1;
+    }
+
+    pub(crate) fn updates(&self, node: Node) -> u64 {
+        let updates = self.0.updates.lock().unwrap_or_else(PoisonError::into_inner);
+        updates.get(&node).copied().unwrap_or(0)
     }
 
     /// Reports that a client of `node` has received the acknowledgement of an update.

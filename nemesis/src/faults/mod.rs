@@ -168,6 +168,10 @@ pub struct Effects {
     pub data_losses: Vec<(Node, String)>,
     /// The node whose version was changed, and whether it was upgraded.
     pub version_change: Option<(Node, bool)>,
+    /// The nodes that were killed and restarted, because they did not resume after their disks had rejected requests.
+    pub stalled_nodes: Vec<Node>,
+    /// The nodes that kept running after their disks had rejected requests.
+    pub surviving_nodes: Vec<Node>,
 }
 
 /// Why a fault could not be started, observed or stopped: a failure of the harness or the host, never a finding.

@@ -1,18 +1,25 @@
 //! Full and failing disks, which reject requests with ENOSPC or EIO.
 //!
-//! A node may continue, or log a message and exit with a nonzero status, without a panic. Such an exit is expected, and
-//! the node is restarted when the disk is healed. A node that had a request rejected is restarted even if it is still
-//! running, because it may be about to exit.
+//! A node may continue, or log a message and exit, during the fault or in a grace period after it. Such an exit is
+//! expected, and the node is restarted. A node may also stay read-only until it is restarted, as RocksDB does, so one
+//! that makes no progress in the grace period is killed and restarted.
 //!
 //! The fault is confirmed if a write to a probe file fails with the expected error, and one is synced after healing.
+
+use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 
 use super::aim::Aim;
-use super::{Arena, Evidence, Fault, FaultError, disk, require_disks};
-use crate::disk::Refusal;
+use super::{Arena, Effects, Evidence, Fault, FaultError, disk, require_disks};
+use crate::disk::{GracePeriod, Refusal};
 use crate::node::Node;
-use crate::process::{NodeState, ProcessError};
+use crate::process::{Death, NodeState, ProcessError};
+
+/// How long a node has to exit or to make progress after its disk is healed.
+const GRACE: Duration = Duration::from_secs(2);
+/// Earlier progress does not count, because those requests may have preceded the error.
+const IN_FLIGHT: Duration = Duration::from_millis(250);
 
 /// A fault that makes disks reject requests.
 pub(super) struct Refusing {
@@ -20,11 +27,36 @@ pub(super) struct Refusing {
     refusal: Refusal,
     /// The nodes whose disks currently reject requests.
     struck: Vec<Node>,
-    healed: Vec<Node>,
-    /// The nodes that `stop` restarted, each with its previous process.
-    restarted: Vec<(Node, u32)>,
-    /// The crashes that prevented a restart.
-    findings: Vec<String>,
+    recovering: Vec<Recovering>,
+    /// The evidence of healing. It is collected at once, because other faults continue during the grace period.
+    after: Evidence,
+    effects: Effects,
+}
+
+/// A process in its grace period.
+struct Recovering {
+    node: Node,
+    pid: u32,
+    since: Instant,
+    baseline: Option<Progress>,
+    _excuse: GracePeriod,
+}
+
+/// The totals of a node: the updates that it acknowledged, and its writes to its disk.
+#[derive(Clone, Copy)]
+struct Progress {
+    updates: u64,
+    writes: u64,
+}
+
+impl Progress {
+    /// Writes count only at a node that serves no updates, such as a replica, because a read-only server still logs.
+    fn exceeds(self, baseline: Self) -> bool {
+        match self.updates {
+            0 => self.writes > baseline.writes,
+            updates => updates > baseline.updates,
+        }
+    }
 }
 
 impl Refusing {
@@ -33,9 +65,9 @@ impl Refusing {
             aim,
             refusal,
             struck: Vec::new(),
-            healed: Vec::new(),
-            restarted: Vec::new(),
-            findings: Vec::new(),
+            recovering: Vec::new(),
+            after: Evidence::default(),
+            effects: Effects::default(),
         }
     }
 
@@ -49,29 +81,100 @@ impl Refusing {
 
     fn heal(&mut self, arena: Arena<'_>, node: Node) -> Result<(), FaultError> {
         let disk = disk(arena, node)?;
-        if disk.accept_if_nothing_was_refused() {
+        let excuse = (!disk.accept_if_nothing_was_refused()).then(|| disk.accept_with_grace_period());
+        match disk.sync_once() {
+            Ok(_) => self
+                .after
+                .add(true, format!("a write to the disk of {node} was synced again")),
+            Err(error) => self.after.add(
+                false,
+                format!("a write to the disk of {node} still failed: {error}"),
+            ),
+        }
+        let Some(excuse) = excuse else { return Ok(()) };
+        match arena.nodes.state(node)? {
+            NodeState::Running { pid } | NodeState::Paused { pid } => self.recovering.push(Recovering {
+                node,
+                pid,
+                since: Instant::now(),
+                baseline: None,
+                _excuse: excuse,
+            }),
+            NodeState::Died(death) if disk.excuses(&death) => self.restart(arena, node, death.pid)?,
+            NodeState::Died(death) => self.after.add_death(arena, "when its disk was healed", &death),
+            // Another fault keeps it down, and will restart it.
+            NodeState::Down => {}
+        }
+        Ok(())
+    }
+
+    /// Advances the grace period of a process. Returns whether it is over.
+    fn watch(&mut self, arena: Arena<'_>, process: &mut Recovering) -> Result<bool, FaultError> {
+        let node = process.node;
+        match arena.nodes.state(node)? {
+            NodeState::Running { pid } if pid == process.pid => {}
+            NodeState::Paused { pid } if pid == process.pid => process.since = Instant::now(),
+            NodeState::Died(death) => return self.handle_exit(arena, &death).map(|()| true),
+            // Another fault has killed it.
+            _ => return Ok(true),
+        }
+        let elapsed = process.since.elapsed();
+        if elapsed < IN_FLIGHT {
+            return Ok(false);
+        }
+        let now = Progress {
+            updates: arena.network.events().updates(node),
+            writes: disk(arena, node)?.writes(),
+        };
+        // If the conductor was late, there is no baseline yet, and the period is extended.
+        let Some(baseline) = process.baseline else {
+            process.baseline = Some(now);
+            process.since += elapsed.saturating_sub(IN_FLIGHT);
+            return Ok(false);
+        };
+        if elapsed < GRACE {
+            return Ok(false);
+        }
+        if now.exceeds(baseline) {
+            self.after
+                .add(true, format!("{node} continued without a restart"));
+            self.effects.surviving_nodes.push(node);
+            return Ok(true);
+        }
+        match arena.nodes.kill(node) {
+            Ok(killed) => {
+                let sentence = format!(
+                    "{node} acknowledged no update within {} s of healing, and was killed",
+                    GRACE.as_secs()
+                );
+                self.after.add(true, sentence);
+                self.effects.stalled_nodes.push(node);
+                self.restart(arena, node, killed.pid)?;
+            }
+            Err(ProcessError::Died(death)) => self.handle_exit(arena, &death)?,
+            Err(ProcessError::NotRunning(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+        Ok(true)
+    }
+
+    /// Handles an exit in the grace period.
+    fn handle_exit(&mut self, arena: Arena<'_>, death: &Death) -> Result<(), FaultError> {
+        let disk = disk(arena, death.node)?;
+        // `corrupt-file` restarts the node when it has restored the file.
+        if disk.is_corrupted() {
             return Ok(());
         }
-        // Kill it before healing the disk. An exit just after healing would look like a crash.
-        let ended = match arena.nodes.kill(node) {
-            Ok(killed) => Some(killed.pid),
-            Err(ProcessError::Died(death)) if disk.excuses(&death) => Some(death.pid),
-            Err(ProcessError::Died(death)) => {
-                self.findings.push(death.to_string());
-                None
-            }
-            // Another fault keeps it down, and will restart it.
-            Err(ProcessError::NotRunning(_)) => None,
-            Err(error) => {
-                disk.accept();
-                return Err(error.into());
-            }
-        };
-        disk.accept();
-        if let Some(pid) = ended {
-            arena.nodes.start(node)?;
-            self.restarted.push((node, pid));
+        self.after.add_death(arena, "after its disk was healed", death);
+        match disk.excuses(death) {
+            true => self.restart(arena, death.node, death.pid),
+            false => Ok(()),
         }
+    }
+
+    fn restart(&mut self, arena: Arena<'_>, node: Node, before: u32) -> Result<(), FaultError> {
+        arena.nodes.start(node)?;
+        self.after.extend(super::runs_again(arena, node, before)?);
         Ok(())
     }
 }
@@ -123,31 +226,25 @@ impl Fault for Refusing {
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         let mut first_error = Ok(());
         for node in std::mem::take(&mut self.struck) {
-            let healed = self.heal(arena, node);
-            self.healed.push(node);
-            first_error = first_error.and(healed);
+            first_error = first_error.and(self.heal(arena, node));
         }
         first_error
     }
 
-    fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
-        let mut evidence = Evidence::default();
-        for node in &self.healed {
-            let disk = disk(arena, *node)?;
-            match disk.sync_once() {
-                Ok(_) => evidence.add(true, format!("a write to the disk of {node} was synced again")),
-                // Another fault still affects the disk.
-                Err(_) if disk.refusal().is_some() => {}
-                Err(error) => {
-                    let sentence = format!("a write to the disk of {node} still failed: {error}");
-                    evidence.add(false, sentence);
-                }
+    fn is_settled(&mut self, arena: Arena<'_>) -> Result<bool, FaultError> {
+        for mut process in std::mem::take(&mut self.recovering) {
+            if !self.watch(arena, &mut process)? {
+                self.recovering.push(process);
             }
         }
-        for (node, before) in &self.restarted {
-            evidence.extend(super::runs_again(arena, *node, *before)?);
-        }
-        evidence.objections.extend(self.findings.iter().cloned());
-        Ok(evidence)
+        Ok(self.recovering.is_empty())
+    }
+
+    fn evidence_after(&mut self, _arena: Arena<'_>) -> Result<Evidence, FaultError> {
+        Ok(self.after.clone())
+    }
+
+    fn take_effects(&mut self) -> Effects {
+        std::mem::take(&mut self.effects)
     }
 }

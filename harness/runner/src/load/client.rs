@@ -371,10 +371,14 @@ impl Client {
             load.served.count(op.action(), read_mode, node, invoked_ns);
             // A trigger that waits for the other nodes must not count a write that was routed to the faulty one.
             // The session itself may have moved to another node since.
-            let counts =
-                op.effect != Effect::Reads && !load.is_avoided(self.session.receiver(node).unwrap_or(node));
-            if let Some(events) = load.events.get().filter(|_| counts) {
-                events.acknowledged(Node(node as u16 + 1));
+            let receiver = self.session.receiver(node);
+            if let Some(events) = load.events.get().filter(|_| op.effect != Effect::Reads) {
+                if let Some(receiver) = receiver {
+                    events.count_update(Node(receiver as u16 + 1));
+                }
+                if !load.is_avoided(receiver.unwrap_or(node)) {
+                    events.acknowledged(Node(node as u16 + 1));
+                }
             }
             let read_mode = (op.action() == Action::Read).then_some(read_mode);
             load.latencies()

@@ -36,7 +36,7 @@ use crate::suite::FORBIDDEN_LOG;
 use crate::verdict::acceleration::{Acceleration, FasterRun};
 use crate::verdict::decision::{self, Stakes};
 use crate::verdict::service::Unserved;
-use crate::verdict::{corruption, findings, limits, suite};
+use crate::verdict::{corruption, disk_errors, findings, limits, suite};
 
 /// Checks what was recorded and writes the files of the run. Errors in writing are returned beside the results: they keep a run
 /// from passing, but hide no violation. `faster_run` is the run that this one repeats.
@@ -296,6 +296,7 @@ impl<'a> Conclusion<'a> {
         all.extend(clocks::stall_limit(test));
         all.extend(clocks::drift_limit(test));
         all.extend(limits::of_http());
+        all.extend(disk_errors::restart_limit(&self.recorded.log.state().effects));
         if self.recorded.after.weights != test.weights() {
             all.push(Limit::of_configuration(
                 "cas",
@@ -336,6 +337,7 @@ impl<'a> Conclusion<'a> {
             }
             assessment.limits.push(Limit::of_run("no-guarantee", why, None));
         }
+        disk_errors::qualify(&mut assessment.findings, &self.recorded.log.state().effects);
         if let Some(problem) = clocks::bypassed() {
             assessment
                 .findings

@@ -4,6 +4,7 @@ pub mod acceleration;
 pub(crate) mod corruption;
 pub(crate) mod crashes;
 pub mod decision;
+pub(crate) mod disk_errors;
 pub(crate) mod early;
 pub(crate) mod elections;
 pub mod evidence;

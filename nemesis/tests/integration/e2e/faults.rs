@@ -169,6 +169,12 @@ fn refusing_disks_excuse_nodes_that_fail_cleanly_and_no_others() {
 
 #[test]
 #[ignore = "needs /dev/fuse; run make test-systems"]
+fn a_node_that_keeps_serving_after_a_disk_error_is_not_restarted() {
+    succeed(&["surviving"]);
+}
+
+#[test]
+#[ignore = "needs /dev/fuse; run make test-systems"]
 fn slow_disk_delays_syncs() {
     succeed(&["slow-disk"]);
 }
