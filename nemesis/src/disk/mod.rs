@@ -349,6 +349,11 @@ impl Disk {
         untouched
     }
 
+    /// The number of the node's requests that the last fault has rejected.
+    pub(crate) fn rejected_requests(&self) -> u64 {
+        self.state().refused
+    }
+
     /// The number of the node's successful writes.
     pub(crate) fn writes(&self) -> u64 {
         self.state().writes

@@ -61,7 +61,9 @@ impl Disk {
     pub(crate) fn write_back(&self) -> io::Result<()> {
         let open_files = {
             let image = &self.state().image;
-            image.open_files_below(image.find(ROOT, DATA.as_ref())?)
+            // A node may have removed its directory.
+            let data = image.find(ROOT, DATA.as_ref());
+            data.map(|data| image.open_files_below(data)).unwrap_or_default()
         };
         apart(|| {
             // Closing a file has that effect. A file that was renamed meanwhile is missed.
@@ -76,8 +78,13 @@ impl Disk {
     fn sync_everything(&self, epoch: u64) -> io::Result<()> {
         self.write_back()?;
         // This waits for a slow or stalled disk, and fails on a failing one.
-        apart(|| File::open(&self.root)?.sync_all())?;
+        let synced = apart(|| File::open(&self.root)?.sync_all());
         let mut state = self.state();
+        // The disk takes this request for one of the harness.
+        if synced.is_err() && state.refusal.is_some() {
+            state.refused += 1;
+        }
+        synced?;
         match state.image.epoch == epoch {
             true => Ok(state.image.sync_all()?),
             false => Err(Errno::EIO.into()),

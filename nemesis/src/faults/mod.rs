@@ -172,6 +172,8 @@ pub struct Effects {
     pub stalled_nodes: Vec<Node>,
     /// The nodes that kept running after their disks had rejected requests.
     pub surviving_nodes: Vec<Node>,
+    /// How many requests of the nodes a disk fault rejected or delayed.
+    pub disk_requests: Option<u64>,
 }
 
 /// Why a fault could not be started, observed or stopped: a failure of the harness or the host, never a finding.

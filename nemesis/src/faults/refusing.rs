@@ -82,6 +82,11 @@ impl Refusing {
     fn heal(&mut self, arena: Arena<'_>, node: Node) -> Result<(), FaultError> {
         let disk = disk(arena, node)?;
         let excuse = (!disk.accept_if_nothing_was_refused()).then(|| disk.accept_with_grace_period());
+        let rejected = disk.rejected_requests();
+        *self.effects.disk_requests.get_or_insert(0) += rejected;
+        self.after
+            .sentences
+            .push(format!("the disk of {node} rejected {rejected} of its requests"));
         match disk.sync_once() {
             Ok(_) => self
                 .after

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::aim::Aim;
-use super::{Arena, Evidence, Fault, FaultError, disk, require_disks};
+use super::{Arena, Effects, Evidence, Fault, FaultError, disk, require_disks};
 use crate::node::Node;
 use crate::process::NodeState;
 
@@ -20,6 +20,9 @@ pub(super) struct SlowDisk {
     aim: Aim,
     struck: Vec<Node>,
     healed: Vec<Node>,
+    /// How often those nodes had synced at the injection, and how often during the fault.
+    syncs_before: u64,
+    delayed: Option<u64>,
 }
 
 impl SlowDisk {
@@ -28,11 +31,25 @@ impl SlowDisk {
             aim,
             struck: Vec::new(),
             healed: Vec::new(),
+            syncs_before: 0,
+            delayed: None,
         }
+    }
+
+    fn syncs(&self, arena: Arena<'_>) -> u64 {
+        let disks = self.struck.iter().filter_map(|node| arena.nodes.disk(*node));
+        disks.map(|disk| disk.syncs()).sum()
     }
 }
 
 impl Fault for SlowDisk {
+    fn take_effects(&mut self) -> Effects {
+        Effects {
+            disk_requests: self.delayed,
+            ..Effects::default()
+        }
+    }
+
     fn set_up(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         require_disks(arena)
     }
@@ -43,6 +60,7 @@ impl Fault for SlowDisk {
         for node in &self.struck {
             disk(arena, *node)?.delay_syncs(Some(DELAY));
         }
+        self.syncs_before = self.syncs(arena);
         Ok(self.struck.clone())
     }
 
@@ -62,6 +80,11 @@ impl Fault for SlowDisk {
                 ),
             }
         }
+        let delayed = self.syncs(arena).saturating_sub(self.syncs_before);
+        self.delayed = Some(delayed);
+        evidence
+            .sentences
+            .push(format!("{delayed} syncs of the nodes were delayed"));
         self.aim.tell(&self.struck, "given a slow disk", &mut evidence);
         if self.struck.is_empty() {
             evidence.add(

@@ -296,6 +296,7 @@ impl<'a> Conclusion<'a> {
         all.extend(clocks::stall_limit(test));
         all.extend(clocks::drift_limit(test));
         all.extend(limits::of_http());
+        all.extend(disk_errors::idle_limits(&self.recorded.log.state().effects));
         all.extend(disk_errors::restart_limit(&self.recorded.log.state().effects));
         if self.recorded.after.weights != test.weights() {
             all.push(Limit::of_configuration(
