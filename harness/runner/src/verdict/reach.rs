@@ -7,7 +7,7 @@ use splitbrain_nemesis::node::{Node, names};
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, FileOp, ScheduledFault};
 use splitbrain_reports::results::{Condition, FaultRecord};
 
-use super::evidence::condition;
+use super::evidence::{DATA_ON_DISK, condition};
 use crate::cluster::container::{self, layer};
 use crate::cluster::reach::Reach;
 use crate::config::test_file::Test;
@@ -149,7 +149,7 @@ fn disks(test: &Test, faults: &[Injected<'_>], reach: &Reach, files: &[FileEvent
         true => disk_problems(test, &faults, reach, files, has_containers),
         false => Vec::new(),
     };
-    condition("data-on-disk", "", &problems, || {
+    condition(DATA_ON_DISK, "", &problems, || {
         match has_containers {
         true => "give each service a volume of its own at every directory with data, and a tmpfs for temporary files".to_owned(),
         false => "make the server keep its files in its data directory, or omit the disk faults".to_owned(),

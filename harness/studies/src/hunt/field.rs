@@ -12,6 +12,7 @@ use splitbrain_systems::{Clocks, MembershipChanges, System};
 use super::corruption::Corruptions;
 use super::swarm::Swarm;
 use super::throttle::Throttle;
+use super::untested::Untested;
 use crate::catalog;
 use crate::claims;
 use crate::config::{uses_virtual_clocks, voids_trust_in_clocks};
@@ -47,6 +48,7 @@ pub(super) struct Field {
     /// Those by which a node replaces its files under load.
     pub(super) compaction_steps: Vec<Trigger>,
     pub(super) throttle: Throttle,
+    pub(super) untested: Untested,
 }
 
 /// What the user has narrowed down.
@@ -131,6 +133,7 @@ impl Field {
             election_steps: Vec::new(),
             compaction_steps: Vec::new(),
             throttle: Throttle::default(),
+            untested: Untested::default(),
             sees_files: is_possible(FaultKind::Power, system, &probe),
             sizes: wanted.nodes.map_or(sizes, |nodes| vec![nodes]),
         })
@@ -148,8 +151,13 @@ impl Field {
             || self.corruptions.contains(variant)
     }
 
-    /// A few types of fault for one run, drawn by their weights.
+    /// A few types of fault for one run: those that the user still waits for, or else some that are drawn by their weights.
     pub(super) fn swarm(&self, random: &mut Random) -> Vec<FaultKind> {
+        let requested = Vec::from_iter(self.untested.requested_kinds());
+        // A type that never takes effect must not get every run.
+        if (1..=KINDS_MAX as usize).contains(&requested.len()) && random.below(4) > 0 {
+            return requested;
+        }
         let repeated = |(kind, weight): &(FaultKind, u32)| std::iter::repeat_n(*kind, *weight as usize);
         let mut left: Vec<FaultKind> = self.kinds.iter().flat_map(repeated).collect();
         let mut swarm = Vec::new();
@@ -304,6 +312,7 @@ impl Field {
             election_steps: Vec::new(),
             compaction_steps: Vec::new(),
             throttle: Throttle::default(),
+            untested: Untested::default(),
             sees_files: true,
         }
     }

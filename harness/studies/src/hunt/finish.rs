@@ -67,6 +67,7 @@ fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omi
         .chain(followers)
         .chain(late)
         .chain(workloads)
+        .chain(search.untested())
         .chain(values)
         .chain(rate)
         .collect()

@@ -116,6 +116,8 @@ impl Load {
             return flags;
         }
         let keys = match self {
+            // A stale read needs a key that is used repeatedly.
+            Self::Varied if !field.untested.read_modes.is_empty() => random.choose(&[5, 20]),
             Self::Default | Self::Varied => random.choose(&[5, 20, 200, MANY_KEYS]),
             Self::Light => random.choose(&[8, 30, 100]),
             Self::HotKeys | Self::Sessions => random.choose(&[1, 1, 1, 3]),
@@ -231,6 +233,9 @@ impl Load {
         } else if self == Self::HotKeys && random.below(5) > 0 {
             prefer(|mode| mode.claim == Consistency::Linearizable.name());
         }
+        let is_untested = |mode: &&ReadModeInfo| field.untested.read_modes.contains(&mode.name);
+        let has_untested = self == Self::Varied && modes.iter().any(is_untested);
+        modes.retain(|mode| !has_untested || is_untested(mode));
         // The default level, which is listed first, is usually the strongest.
         if self == Self::Conflicts && random.below(2) == 0 {
             modes.truncate(1);
@@ -240,7 +245,7 @@ impl Load {
                 self,
                 Self::HotKeys | Self::Leases | Self::IdleLeases | Self::QuietLeases | Self::Sessions
             )
-            || self == Self::Varied && random.below(2) == 0;
+            || self == Self::Varied && !has_untested && random.below(2) == 0;
         (is_alone && !modes.is_empty()).then(|| random.choose(&modes).name)
     }
 }
@@ -260,6 +265,13 @@ pub(super) fn until_writes(field: &Field, writes: u64, times: Times) -> Option<T
         within_ms: Some(times.failover_ms + (2 * expected_ms).min(OUTAGE_MS_MAX)),
         ..Trigger::new(EventKind::Ack, "healthy")
     })
+}
+
+/// The read modes that a hunt with these types of fault can test.
+pub(super) fn read_modes(field: &Field, kinds: &[FaultKind]) -> Vec<&'static str> {
+    let workloads = field.workloads.iter().filter(|_| !field.is_driverless());
+    let modes = workloads.flat_map(|workload| usable_modes(field, workload, kinds, 0));
+    Vec::from_iter(std::collections::BTreeSet::from_iter(modes.map(|mode| mode.name)))
 }
 
 /// The read modes whose claims must hold under these types of fault.

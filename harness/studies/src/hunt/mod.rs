@@ -34,6 +34,7 @@ mod strategy;
 mod swarm;
 mod throttle;
 mod trial;
+mod untested;
 
 use std::path::{Path, PathBuf};
 

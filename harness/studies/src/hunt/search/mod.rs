@@ -9,6 +9,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use splitbrain_nemesis::schedule::FaultKind;
+
 use super::HuntOptions;
 use super::corpus::Corpus;
 use super::crash_points::CrashPoints;
@@ -17,6 +19,7 @@ use super::field::Field;
 use super::findings::Finding;
 use super::generator::Generator;
 use super::governor::Governor;
+use super::loads;
 use super::observed::Observed;
 use super::overdue;
 use super::pacing::Pacing;
@@ -25,6 +28,7 @@ use super::simulator::{Caught, Simulators};
 use super::strategy::Strategy;
 use super::swarm::Starts;
 use super::trial::Trial;
+use super::untested::Untested;
 use crate::executor::capacity::Admission;
 use crate::executor::retention::{results_in, runs_in};
 use crate::executor::stalls::Stalls;
@@ -157,11 +161,21 @@ impl<'a> Search<'a> {
             simulated,
             turns,
             seed,
-            field,
+            mut field,
             pacing,
             governor,
             memory,
         } = plan;
+        let kinds = Vec::from_iter(field.kinds.iter().map(|(kind, _)| *kind));
+        let is_named = |kind: &FaultKind| !options.nemesis.is_empty() || *kind == FaultKind::Upgrade;
+        let requested = Vec::from_iter(kinds.iter().copied().filter(is_named));
+        let is_partial = options.crash_points || !options.strategy.is_empty();
+        field.untested = Untested::new(
+            loads::read_modes(&field, &requested),
+            kinds,
+            requested,
+            is_partial,
+        );
         let selected = turns.iter().filter(|_| !options.strategy.is_empty());
         let needs_faults =
             !field.kinds.is_empty() && turns.iter().any(|it| !matches!(it, Strategy::Contention));

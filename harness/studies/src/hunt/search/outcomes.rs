@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Instant;
 
+use splitbrain_reports::assessment::FindingKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 
 use super::{REFUSED_MAX, Search, TRIED};
@@ -106,8 +107,15 @@ impl Search<'_> {
         let is_complete = !results.interrupted && self.record.weigh_evidence(results);
         let is_overdue = self.overdue.as_ref().is_some_and(|runs| runs.contains(&run));
         self.observed.add_ending(results, &run, is_overdue);
+        let has_lost_service = results
+            .assessment
+            .findings
+            .iter()
+            .any(|it| it.kind == FindingKind::Liveness);
+        let is_effective = is_complete && is_checked && !has_lost_service;
         self.effort
-            .add(&trial.strategy, child.duration, results, is_complete);
+            .add(&trial.strategy, child.duration, results, is_effective);
+        self.field.untested.learn(results, is_effective);
         self.stalls.learn(&fitted, results);
         if let Some(rate) = throttle::rate(&fitted, &self.field).filter(|_| !results.interrupted) {
             self.field.throttle.learn(rate, results);
@@ -186,7 +194,7 @@ impl Search<'_> {
             RunVerdict::Unknown if !is_complete && !was_interrupted && self.incomplete.is_none() => {
                 self.incomplete = Some(run);
             }
-            // Other runs close its gaps.
+            // `Untested` reports the gaps that no other run closes.
             _ => self.discard(&run),
         }
         false

@@ -54,6 +54,10 @@ impl Search<'_> {
         properties.has_leader && self.field.sizes[0] > 1 && properties.driver.routes_requests()
     }
 
+    pub(in crate::hunt) fn untested(&self) -> Vec<String> {
+        self.field.untested.omissions()
+    }
+
     /// The strategies that never had a turn.
     pub(in crate::hunt) fn without_turn(&self) -> Vec<&'static str> {
         match self.record.only_crash_points {
@@ -69,6 +73,9 @@ impl Search<'_> {
             assessment
                 .gaps
                 .extend(self.effort.gap(record.seconds, record.only_crash_points));
+        }
+        if record.found.is_none() && record.missing_evidence().is_none() {
+            assessment.gaps.extend(self.field.untested.gaps());
         }
         let unfinished = match self.executor.interrupted() {
             Some(_) => Some("A signal ended the hunt, so its last runs were not checked.".to_owned()),

@@ -1,0 +1,181 @@
+//! What no run of a hunt has tested yet. A single run reports such a gap itself, but a hunt removes its `unknown` runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::assessment::Gap;
+use splitbrain_reports::results::{ClaimVerdict, RunResults};
+
+use super::record::UNFINISHED;
+use crate::verdict::evidence::{DATA_ON_DISK, OF_CONFIGURATION};
+
+#[derive(Debug, Default)]
+pub(super) struct Untested {
+    /// The read modes without a decided claim in a complete run.
+    pub(super) read_modes: Vec<&'static str>,
+    /// The types of fault that took effect in no complete run.
+    kinds: Vec<FaultKind>,
+    /// Those that the user has named.
+    requested: Vec<FaultKind>,
+    /// By name, the conditions that runs have had, each with its gap unless a run has met it.
+    conditions: BTreeMap<String, Option<Gap>>,
+    /// Whether the user has selected strategies, which need not use every read mode and type of fault.
+    is_partial: bool,
+}
+
+impl Untested {
+    pub(super) fn new(
+        read_modes: Vec<&'static str>,
+        kinds: Vec<FaultKind>,
+        requested: Vec<FaultKind>,
+        is_partial: bool,
+    ) -> Self {
+        Self {
+            read_modes,
+            kinds,
+            requested,
+            conditions: BTreeMap::new(),
+            is_partial,
+        }
+    }
+
+    pub(super) fn requested_kinds(&self) -> impl Iterator<Item = FaultKind> {
+        self.kinds
+            .iter()
+            .copied()
+            .filter(|kind| self.requested.contains(kind))
+    }
+
+    pub(super) fn learn(&mut self, results: &RunResults, is_complete: bool) {
+        if !is_complete {
+            return;
+        }
+        for condition in results
+            .evidence
+            .iter()
+            .filter(|it| it.required && OF_CONFIGURATION.contains(&it.name.as_str()))
+        {
+            let detail = format!(
+                "In every run, {}{}.",
+                condition.detail,
+                condition
+                    .advice
+                    .as_ref()
+                    .map_or_else(String::new, |it| format!("; {it}"))
+            );
+            let gap = self.conditions.entry(condition.name.clone());
+            let gap = gap.or_insert_with(|| Some(Gap::new(UNFINISHED, detail, condition.advice.clone())));
+            gap.take_if(|_| condition.met);
+        }
+        let decided = results
+            .claims
+            .iter()
+            .filter(|it| it.verdict != ClaimVerdict::Unknown);
+        let decided = BTreeSet::from_iter(decided.flat_map(|it| it.read_mode.split(" + ")));
+        self.read_modes.retain(|mode| !decided.contains(mode));
+        let is_off_disk = results
+            .evidence
+            .iter()
+            .any(|it| it.name == DATA_ON_DISK && !it.met);
+        let took_effect = |kind: FaultKind| {
+            results
+                .faults
+                .iter()
+                .any(|it| it.kind == kind.name() && it.proven)
+        };
+        self.kinds
+            .retain(|kind| !took_effect(*kind) || is_off_disk && kind.needs().contains(&Facility::Disks));
+    }
+
+    pub(super) fn gaps(&self) -> Vec<Gap> {
+        let kinds = Vec::from_iter(self.requested_kinds().map(FaultKind::name));
+        let of_names = [
+            ("read mode", &self.read_modes, "read-mode"),
+            ("fault", &kinds, "nemesis"),
+        ];
+        let of_names = of_names
+            .into_iter()
+            .filter(|(_, names, _)| !self.is_partial && !names.is_empty());
+        let of_names = of_names.map(|(what, names, flag)| {
+            let fix = format!("raise --budget, or see why with `run --{flag} {}`", names[0]);
+            Gap::new(
+                UNFINISHED,
+                format!("No complete run tested the {what} {}; {fix}.", names.join(" or ")),
+                Some(fix),
+            )
+        });
+        self.conditions
+            .values()
+            .flatten()
+            .cloned()
+            .chain(of_names)
+            .collect()
+    }
+
+    /// Sentences about the rest, which does not prevent a pass.
+    pub(super) fn omissions(&self) -> Vec<String> {
+        let kinds = self
+            .kinds
+            .iter()
+            .filter(|kind| self.is_partial || !self.requested.contains(kind));
+        let modes = self.read_modes.iter().copied().filter(|_| self.is_partial);
+        [
+            ("Read modes", Vec::from_iter(modes)),
+            ("Faults", Vec::from_iter(kinds.map(|kind| kind.name()))),
+        ]
+        .into_iter()
+        .filter(|(_, names)| !names.is_empty())
+        .map(|(what, names)| format!("{what} that no complete run tested: {}.", names.join(", ")))
+        .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use splitbrain_reports::assessment::{Finding, FindingKind};
+    use splitbrain_reports::results::FaultRecord;
+
+    use super::*;
+    use crate::samples;
+
+    fn run(read_mode: &str, kind: FaultKind, (condition, met): (&str, bool)) -> RunResults {
+        let mut results = samples::run(&[Finding::new(FindingKind::Violation, read_mode, "", "")]);
+        results.claims[0].verdict = ClaimVerdict::Valid;
+        results.faults = vec![FaultRecord {
+            kind: kind.name().to_owned(),
+            proven: true,
+            ..FaultRecord::default()
+        }];
+        let condition = json!({"name": condition, "met": met, "required": true, "detail": ""});
+        results.evidence = vec![serde_json::from_value(condition).unwrap()];
+        results
+    }
+
+    #[test]
+    fn a_gap_stays_open_until_a_complete_run_closes_it() {
+        use FaultKind::{Kill, Pause, Power};
+        let mut untested = Untested::new(vec!["a", "b"], vec![Kill, Pause, Power], vec![Kill, Power], false);
+        let mut gaps_after = |results: RunResults, is_complete| {
+            untested.learn(&results, is_complete);
+            Vec::from_iter(untested.gaps().into_iter().map(|it| it.detail)).join(" ")
+        };
+        let terms = |met| (OF_CONFIGURATION[0], met);
+        assert!(gaps_after(run("a", Kill, terms(true)), false).contains("a or b"));
+        let gaps = gaps_after(run("a", Kill, terms(false)), true);
+        assert!(
+            ["every run", "mode b;", "fault power;"]
+                .iter()
+                .all(|it| gaps.contains(it)),
+            "{gaps}"
+        );
+        assert!(gaps_after(run("b", Power, (DATA_ON_DISK, false)), true).contains("fault power;"));
+        assert_eq!(gaps_after(run("b", Power, terms(true)), true), "");
+        assert_eq!(gaps_after(run("b", Power, terms(false)), true), "");
+        assert_eq!(
+            untested.omissions(),
+            ["Faults that no complete run tested: pause."]
+        );
+    }
+}
