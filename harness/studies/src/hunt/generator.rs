@@ -64,17 +64,25 @@ impl Generator {
     }
 
     /// How long the load of the next run lasts at least.
-    pub(super) fn next_ms(&self, times: Times) -> u64 {
+    fn next_ms(&self, times: Times) -> u64 {
         match self.turns[self.turn % self.turns.len()] {
             Strategy::Bursts if !self.first.is_empty() => FIRST_MS,
             _ => (times.start_ms * LOAD_TO_START).clamp(LOAD_MS, LOAD_MAX_MS),
         }
     }
 
+    /// The same at the end of the budget, where a short run is better than none.
+    pub(super) fn shortest_ms(&self, times: Times) -> u64 {
+        self.next_ms(times).min(LOAD_MS)
+    }
+
     /// The next run, if there is time for `left_ms` of load. Steps, or else bursts, replace a strategy that is impossible
     /// with this system.
     pub(super) fn next(&mut self, field: &Field, known: &Counts, times: Times, left_ms: u64) -> Trial {
-        let (mut strategy, load_ms) = (self.turns[self.turn % self.turns.len()], self.next_ms(times));
+        let (mut strategy, load_ms) = (
+            self.turns[self.turn % self.turns.len()],
+            self.next_ms(times).min(left_ms.max(LOAD_MS)),
+        );
         self.turn += 1;
         if strategy.needs_leases() {
             if !field.has_leases() {

@@ -28,7 +28,8 @@ impl Search<'_> {
         } else {
             self.governor.speed()
         };
-        let takes = Duration::from_millis(self.generator.next_ms(times)) / speed + BEYOND_LOAD;
+        let takes =
+            Duration::from_millis(self.generator.shortest_ms(times) + times.start_ms) / speed + BEYOND_LOAD;
         if takes > self.executor.left() {
             if self.first.is_some() {
                 return Ok(false);
