@@ -206,6 +206,15 @@ impl CrashPoints {
             }
             (self.surveys, self.surveying) = (self.surveys + 1, Some(seed));
             for phase in &self.phases {
+                // The actions come last, and a system may have many.
+                let waits_ms: u64 = faults
+                    .iter()
+                    .filter_map(|it: &ScheduledFault| Some(it.until.as_ref()?.wait_ms()))
+                    .sum();
+                if phase.variant.kind() == FaultKind::Action && now_ms + waits_ms + times.phase_ms() > left_ms
+                {
+                    break;
+                }
                 let fault = phase.provoke((now_ms, times.phase_ms()), field, times, &mut self.random);
                 now_ms = fault.stop_ms
                     + if phase.target.is_some() {
@@ -435,6 +444,16 @@ mod tests {
         };
         assert!(run_ms(affordable(times, 240_000)) < 120_000);
         assert_eq!(run_ms(affordable(times, 3_600_000)), run_ms(times));
+    }
+
+    #[test]
+    fn a_survey_omits_the_actions_that_exceed_its_time() {
+        let field = Field::unrestricted("etcd");
+        let has_actions = |left_ms| {
+            let survey = CrashPoints::new(&field, 1).next(&field, (Times::FAST, left_ms), true);
+            survey.unwrap().schedule.kinds().contains(&FaultKind::Action)
+        };
+        assert_eq!([1_000, u64::MAX].map(has_actions), [false, true]);
     }
 
     #[test]
