@@ -204,6 +204,8 @@ fn no_run(path: &Path) -> Failure {
             "{shown} is a store, not a run directory; its latest run is {}",
             latest.display()
         )
+    } else if path.join("hunt.json").is_file() {
+        format!("{shown} is a hunt, not a run; open its hunt.html, which links to any run that failed")
     } else if path.exists() {
         format!(
             "{shown} is not a run directory: it has no test.json; give one such as {STORE_DEFAULT}/latest"

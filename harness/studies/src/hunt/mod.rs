@@ -107,7 +107,7 @@ pub struct HuntOptions {
     /// How long the system takes to fail over; faults scale with it [default: from the system file, or measured]
     #[arg(long, value_name = "TIME")]
     failover_time: Option<Span>,
-    /// Number of clusters to run in parallel [default: based on CPU load]
+    /// Number of clusters that the search runs in parallel [default: based on CPU load]
     #[arg(long, value_name = "N")]
     jobs: Option<usize>,
     /// Run all clocks N times as fast (see `run --speed`). With auto, a system that fails over slowly is accelerated as far

@@ -364,12 +364,15 @@ impl<'a> Search<'a> {
 
     fn show_progress(&mut self) {
         let text = format!(
-            "{}, {} in parallel; {}; {} distinct behaviors; {} left",
+            "{}, {} in parallel; {}; {} distinct behaviors; {}",
             plural(self.record.runs, "run"),
             self.executor.running(),
             plural(self.record.faults, "fault"),
             self.corpus.seen.count(),
-            roughly(self.executor.left())
+            match self.executor.left() {
+                Duration::ZERO => "waiting for the last verdicts".to_owned(),
+                left => format!("{} left", roughly(left)),
+            }
         );
         let lines = self.executor.elapsed().as_secs() / PROGRESS_INTERVAL.as_secs();
         self.status

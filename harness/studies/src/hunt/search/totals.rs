@@ -60,10 +60,21 @@ impl Search<'_> {
 
     /// The strategies that never had a turn.
     pub(in crate::hunt) fn without_turn(&self) -> Vec<&'static str> {
-        match self.record.only_crash_points {
-            true => Vec::new(),
-            false => self.generator.without_turn(),
-        }
+        // Other strategies replace those that are impossible.
+        let (omitted, mut names) = (self.omitted(), self.generator.without_turn());
+        let is_omitted = |name: &str| {
+            omitted
+                .iter()
+                .any(|it| it.strategies.split(" and ").any(|it| it == name))
+        };
+        let has_episodes = self.pacing.times().has_episodes(&self.field, self.field.sizes[0]);
+        names.retain(|name| {
+            has_episodes
+                && !self.record.only_crash_points
+                && !is_omitted(name)
+                && !self.effort.0.contains_key(*name)
+        });
+        names
     }
 
     /// Everything that its runs have observed, and the evidence that is missing.
