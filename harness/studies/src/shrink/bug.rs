@@ -101,6 +101,23 @@ impl Bug {
         )]
     }
 
+    /// Whether a run shows it, also as a stale read instead of a lost write, or the reverse. The history of a run that
+    /// stops early often does not distinguish them.
+    pub(super) fn resembles(&self, results: &RunResults) -> bool {
+        let Self::Shown(targets) = self else {
+            return self.is_in(results);
+        };
+        let swapped = targets.iter().map(|target| Target {
+            anomaly: match target.anomaly.as_deref() {
+                Some("stale-read") => Some("lost-write".to_owned()),
+                Some("lost-write") => Some("stale-read".to_owned()),
+                _ => target.anomaly.clone(),
+            },
+            ..target.clone()
+        });
+        self.is_in(results) || Self::Shown(swapped.collect()).is_in(results)
+    }
+
     /// The same for any kind of violation.
     pub(super) fn of_any_kind(&self) -> Self {
         match self {

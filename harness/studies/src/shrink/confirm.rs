@@ -324,7 +324,7 @@ pub(super) mod tests {
             "whole",
             &whole,
             &[Bug::Shown(vec![lost])],
-            crate::shrink::measure::Goal::Rate,
+            (crate::shrink::measure::Goal::Rate, false),
         );
         let measured = measured.ok().flatten()?;
         let times = rule::tries_for(measured.tally.rate());

@@ -50,7 +50,7 @@ impl Bench {
         what: &str,
         setup: &Setup,
         bugs: &[Bug],
-        goal: Goal,
+        (goal, is_part): (Goal, bool),
     ) -> Result<Option<Measured>, Stop> {
         let (mut step, mut failed) = (empty_step(what), Vec::new());
         let measured = self.run_whole(setup, bugs, goal, &mut step, &mut failed);
@@ -58,8 +58,16 @@ impl Bench {
         let of = step.tally.of;
         self.steps.push(step);
         let chosen = match measured {
-            Ok(()) => choose(bugs, &mut failed, of),
-            Err(_) => None,
+            // A part that never shows the original anomaly may have found another bug.
+            Ok(())
+                if !is_part
+                    || failed
+                        .iter()
+                        .any(|it| bugs.iter().any(|bug| bug.resembles(&it.results))) =>
+            {
+                choose(bugs, &mut failed, of)
+            }
+            _ => None,
         };
         // The budget may have ended the measurement early.
         let is_enough = |tally: Tally| goal == Goal::Rate || tally.failed == tally.of && tally.of >= MEASURED;

@@ -86,7 +86,7 @@ pub(super) fn choose(
         } else {
             Goal::Rate
         };
-        let measured = match bench.measure(what, setup, bugs, goal) {
+        let measured = match bench.measure(what, setup, bugs, (goal, is_part)) {
             Ok(Some(measured)) => measured,
             Ok(None) => {
                 if bench.steps.last().is_some_and(|it| it.tally.failed > 0) {
@@ -123,7 +123,7 @@ pub(super) fn choose(
     let Some((origin, what, setup)) = rejected.filter(|_| best.is_none()) else {
         return Ok(best);
     };
-    match bench.measure(what, setup, bugs, Goal::Rate) {
+    match bench.measure(what, setup, bugs, (Goal::Rate, true)) {
         Err(Stop::Budget) => Ok(None),
         measured => Ok(measured?.map(|measured| Whole { measured, origin })),
     }
@@ -164,6 +164,25 @@ mod tests {
             chosen
                 .iter()
                 .all(|it| it.measured.tally.failed == it.measured.tally.of)
+        );
+    }
+
+    #[test]
+    fn a_part_must_show_the_anomaly_of_the_original() {
+        let test = configure(TestOptions::from_command(WHOLE).unwrap()).unwrap();
+        let candidates = [(
+            Origin::Diagnosis,
+            String::new(),
+            Setup::new(&test, test.schedule.clone()),
+        )];
+        // Each run shows a lost write.
+        let is_accepted = |anomaly| {
+            let bugs = [Bug::Shown(vec![target("log", anomaly)])];
+            choose(&candidates, &bugs, &mut bench(|_| 1.0, 1)).is_ok_and(|it| it.is_some())
+        };
+        assert_eq!(
+            ["lost-write", "stale-read", "phantom-value"].map(is_accepted),
+            [true, true, false]
         );
     }
 
