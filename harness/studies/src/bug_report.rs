@@ -117,7 +117,7 @@ fn confirmed(folder: &RunFolder) -> Option<(u64, u64)> {
     let shrunk: serde_json::Value = parse_json(&text)?;
     let again = &shrunk["again"];
     Some((again["failed"].as_u64()?, again["of"].as_u64()?))
-        .filter(|(_, runs)| *runs > 0 && shrunk["is_smaller"] != false)
+        .filter(|(_, runs)| *runs > 0 && shrunk["is_smaller"] != false && shrunk["is_unconfirmed"] != true)
 }
 
 fn report(test: &Test, results: &RunResults, claim: &Claim, extras: &Extras) -> String {

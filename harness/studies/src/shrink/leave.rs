@@ -98,6 +98,7 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         times: trials.times,
         miss: rule::miss(trials.whole.rate(), trials.times),
         again: trials.fresh.unwrap_or(trials.whole),
+        is_unconfirmed: trials.fresh.is_none(),
         is_smaller: Some(
             trials.fresh.is_some() && may_differ
                 || found.origin == Origin::Diagnosis

@@ -34,8 +34,12 @@ impl Progress {
     }
 
     /// What became of a smaller run.
-    pub(super) fn tried(&self, step: &Step, runs: u32) {
-        let what = if step.taken { "; accepted" } else { "; rejected" };
+    pub(super) fn tried(&self, step: &Step, is_decided: bool, runs: u32) {
+        let what = match (is_decided, step.taken) {
+            (false, _) => "; not completed",
+            (true, true) => "; accepted",
+            (true, false) => "; rejected",
+        };
         self.say(&(line(step, runs) + what));
     }
 

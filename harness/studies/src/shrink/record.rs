@@ -203,6 +203,9 @@ pub struct Shrunk {
     pub miss: f64,
     /// How often what is left failed in fresh runs: the search that led to it does not count.
     pub again: Tally,
+    /// Whether `again` counts the runs that selected it, because no further runs confirmed it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_unconfirmed: bool,
     /// Whether it is smaller than the run as it was; none in records of older versions.
     #[serde(default)]
     pub is_smaller: Option<bool>,
@@ -234,7 +237,7 @@ impl Shrunk {
                 "No smaller run could be confirmed, so the run is unchanged: it failed again in {}.",
                 self.again
             ),
-            _ => format!("The shrunk run failed in {} further runs.", self.again),
+            _ => format!("The shrunk run failed in {} {}.", self.again, self.counted_runs()),
         };
         let counted = match self.counted == self.target.to_string() || self.counted.is_empty() {
             true => String::new(),
@@ -286,7 +289,7 @@ impl Shrunk {
         let (was, is) = (&self.before, &self.after);
         format!(
             "shrunk from {}: {} -> {} faults, {} -> {} ms of load, {} -> {} nodes, {} -> {} client threads, \
-             {} -> {} ops; it failed in {} of {} further runs (shrunk.json lists the steps)",
+             {} -> {} ops; it failed in {} of {} {} (shrunk.json lists the steps)",
             self.from.display(),
             was.faults,
             is.faults,
@@ -300,7 +303,15 @@ impl Shrunk {
             is.ops,
             self.again.failed,
             self.again.of,
+            self.counted_runs(),
         )
+    }
+
+    fn counted_runs(&self) -> &'static str {
+        match self.is_unconfirmed {
+            true => "runs that selected it, so it may fail less often",
+            false => "further runs",
+        }
     }
 }
 

@@ -245,7 +245,9 @@ impl Trials {
         step.tally = tally;
         step.taken = matches!(taken, Ok(true));
         if tally.of > 0 {
-            self.bench.progress.tried(&step, self.bench.player.runs());
+            self.bench
+                .progress
+                .tried(&step, taken.is_ok(), self.bench.player.runs());
             self.bench.steps.push(step);
         }
         match (taken, last) {
