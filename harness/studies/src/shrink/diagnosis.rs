@@ -14,8 +14,11 @@ const REPETITIONS: NonZeroU32 = NonZeroU32::new(4).unwrap();
 /// The time in which a fast system serves its first clients, recovers, or shows the effect of a fault.
 const REST_MS: u64 = 1_000;
 
-/// The runs to try before the original, each with a description: the faults that the summary names, the same repeated, and
-/// everything up to the first anomaly.
+/// A fault of this duration causes a failover in a fast system.
+const FAULT_MS: u64 = 3_000;
+
+/// The runs to try before the original, each with a description: each fault that the summary names, all of those, the same
+/// repeated, and everything up to the first anomaly.
 pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
     let schedule = &stored.test.schedule;
     let has_triggers = schedule.triggers().next().is_some();
@@ -39,12 +42,23 @@ fn of(whole: &Setup, named: &[usize], seen_ms: Option<u64>) -> Vec<(String, Setu
     let is_shorter =
         |less: &Timeline| 10 * less.time_limit.as_millis() <= 9 * timeline.time_limit.as_millis();
     let mut candidates = Vec::new();
+    let quiet = Quiet {
+        head_ms: rest_ms,
+        gap_ms: rest_ms,
+        tail_ms: rest_ms,
+    };
+    for place in named.iter().rev().filter(|_| named.len() > 1) {
+        let alone = timeline
+            .only(&[*place])
+            .closed_up(quiet)
+            .with_duration(0, whole.stretched_ms(FAULT_MS));
+        candidates.push((
+            format!("only fault {place}, which the summary names"),
+            whole.with_timeline(alone),
+        ));
+    }
     if !named.is_empty() {
-        let alone = timeline.only(named).closed_up(Quiet {
-            head_ms: rest_ms,
-            gap_ms: rest_ms,
-            tail_ms: rest_ms,
-        });
+        let alone = timeline.only(named).closed_up(quiet);
         let numbers = Vec::from_iter(named.iter().map(usize::to_string)).join(", ");
         let what = format!("the faults that the summary names (number {numbers})");
         let setup = whole.with_timeline(alone.clone());
@@ -87,5 +101,12 @@ mod tests {
         );
         assert!(prefix.time_limit.as_millis() <= fault.stop_ms + 1_100);
         assert!(of(&whole, &[], None).is_empty());
+        let several = of(&whole, &[1, 2], None);
+        let variants =
+            |at: usize| Vec::from_iter(several[at].1.test().schedule.events.iter().map(|it| it.variant));
+        assert_eq!(
+            [variants(0), variants(1)],
+            [[fault.variant], [test.schedule.events[1].variant]]
+        );
     }
 }
