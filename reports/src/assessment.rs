@@ -71,6 +71,9 @@ pub struct Finding {
     pub operation: Option<String>,
     /// The time on the history's clock, if it is known.
     pub time_ns: Option<u64>,
+    /// For a loss of service, when the node last served that operation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_served_ns: Option<u64>,
     /// Further observations, a sentence each.
     pub evidence: Vec<String>,
     /// Whether the system is known to be responsible.
@@ -179,6 +182,7 @@ impl Finding {
             node: None,
             operation: None,
             time_ns: None,
+            last_served_ns: None,
             evidence: Vec::new(),
             confirmed: true,
             caveat: None,

@@ -53,6 +53,8 @@ pub(crate) struct Pending {
     pub(crate) operation: Operation,
     /// Since when it has not been served, not counting the time of the faults or of another role.
     pub(crate) since_ns: u64,
+    /// When the last request that it served was invoked.
+    pub(crate) last_served_ns: Option<u64>,
     /// The mean interval between its requests.
     pub(crate) interval_ns: u64,
     /// How many requests have failed since [`Service::expect`].
@@ -273,6 +275,7 @@ impl Service {
                     node,
                     operation: *operation,
                     since_ns: since_ns.max(entry.role.1),
+                    last_served_ns: entry.served_ns.map(|(_, last_ns)| last_ns),
                     interval_ns: entry.interval_ns(),
                     failures: entry.failures,
                     last_failure: failure.clone(),

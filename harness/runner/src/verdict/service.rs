@@ -118,6 +118,7 @@ impl Unserved {
                     Some(first.since_ns),
                 );
                 (finding.operation, finding.evidence) = (Some(first.operation.name.to_owned()), others);
+                finding.last_served_ns = first.last_served_ns;
                 finding.message = Some(crate::output::normalized(&first.last_failure.error));
                 if let Err(unknown) = &self.overload {
                     finding.mark_unconfirmed(unknown);
@@ -230,6 +231,7 @@ mod tests {
             },
             since_ns: 2_000_000_000,
             failures: 40,
+            last_served_ns: Some(1_000_000_000),
             interval_ns: 0,
             last_failure: Failure {
                 invoked_ns: 31_000_000_000,
@@ -260,6 +262,7 @@ mod tests {
         };
         assert!(finding.confirmed && finding.node.as_deref() == Some("n2"));
         assert_eq!(finding.message.as_deref(), Some("frozen"));
+        assert_eq!(finding.last_served_ns, Some(1_000_000_000));
         assert_eq!(
             finding.summary,
             "the cluster did not recover: n2 served no write for 30 s without faults: the last 40 requests failed, most recently with `frozen`"

@@ -134,7 +134,10 @@ pub(super) fn explain(
     cause.anomaly_ns = anomaly.as_ref().map(|entry| entry.time);
     cause.events = match &results.counterexample {
         Some(found) => affected::operations(run, test, found),
-        None => anomaly.into_iter().collect(),
+        None => last_served(results, cause.anomaly_ns)
+            .into_iter()
+            .chain(anomaly)
+            .collect(),
     };
 
     let first_fault_ns = results.faults.iter().map(|fault| fault.felt_ns().start).min();
@@ -157,6 +160,18 @@ pub(super) fn explain(
             .iter()
             .map(|fault| fault.felt_ns().start)
             .fold(start_ns, u64::min);
+        if let Some(omitted) = faults.len().checked_sub(LISTED_MAX).filter(|count| *count > 0) {
+            let text = format!(
+                "{} from here on, which the event log lists",
+                plural(omitted as u64, "more fault")
+            );
+            cause.events.push(Entry::new(
+                faults[LISTED_MAX / 2].start_ns,
+                None,
+                source::FAULT,
+                text,
+            ));
+        }
         cause
             .events
             .extend(ends(faults).into_iter().flat_map(|fault| describe(fault, end_ns)));
@@ -205,6 +220,22 @@ pub(super) fn explain(
         cause.unusual = unusual;
     }
     (cause, rows)
+}
+
+/// The last success of a node whose loss of service is the anomaly. Any fault since then may be the cause.
+fn last_served(results: &RunResults, anomaly_ns: Option<u64>) -> Option<Entry> {
+    let finding = results
+        .assessment
+        .confirmed()
+        .find(|it| it.time_ns == anomaly_ns)?;
+    let text = format!("served its last {}", finding.operation.as_ref()?);
+    let time_ns = finding.last_served_ns.filter(|at| Some(*at) < anomaly_ns)?;
+    Some(Entry::new(
+        time_ns,
+        finding.node.as_deref(),
+        source::OPERATION,
+        text,
+    ))
 }
 
 /// The faults in effect between two times, or else the last one before.
