@@ -5,7 +5,7 @@ use splitbrain_checker::history::Action;
 use splitbrain_checker::versions::Writes;
 use splitbrain_reports::assessment::{Gap, Limit, MissedWrites};
 use splitbrain_reports::results::{
-    ClaimVerdict, EndedNode, NemesisEvent, RunResults, RunVerdict, SystemError,
+    Claim, ClaimVerdict, EndedNode, NemesisEvent, RunResults, RunVerdict, SystemError,
 };
 use splitbrain_systems::System;
 
@@ -205,6 +205,16 @@ impl<'a> Conclusion<'a> {
             found.answered =
                 Scene::new(self.test, &results.era, history, &results.faults, &self.nemesis).describe(found);
         }
+        // Their reads are never stale, so they show whether a write that another mode missed still exists.
+        let is_linearizable =
+            |it: &&Claim| it.verdict == ClaimVerdict::Valid && it.claim == Consistency::Linearizable.name();
+        let linearizable = Vec::from_iter(
+            results
+                .claims
+                .iter()
+                .filter(is_linearizable)
+                .map(|it| it.read_mode.as_str()),
+        );
         for finding in &mut results.assessment.findings {
             let Some(claim) = results.claims.iter().find(|claim| finding.is_about(claim)) else {
                 continue;
@@ -222,19 +232,25 @@ impl<'a> Conclusion<'a> {
                 finding.operation = op
                     .filter(|_| self.test.ops().is_none())
                     .map(|op| register_operation(op.action).to_owned());
+                let modes = [&linearizable[..], &[claim.read_mode.as_str()]]
+                    .concat()
+                    .join(" + ");
                 finding.missed_writes =
-                    findings::missed_writes(history, &claim.read_mode).filter(|_| self.test.ops().is_none());
+                    findings::missed_writes(history, &modes).filter(|_| self.test.ops().is_none());
+                if finding.missed_writes == Some(MissedWrites::Survived)
+                    && !linearizable.is_empty()
+                    && claim.anomaly.as_deref() == Some("lost-write")
+                {
+                    finding.summary +=
+                        "; later reads returned missed writes, so they are not lost from every read mode";
+                }
                 let is_routed = self.system.properties().driver.routes_requests();
                 let node = op.and_then(|op| op.served_by.or(op.node.filter(|_| !is_routed)));
                 finding.node = node.and_then(|node| history.nodes.get(usize::from(node.0)).cloned());
             }
         }
         // If a linearizable read mode holds, a reused version shows wrong numbers and no loss.
-        let mut valid = results
-            .claims
-            .iter()
-            .filter(|it| it.verdict == ClaimVerdict::Valid);
-        let has_all_writes = valid.any(|it| it.claim == Consistency::Linearizable.name());
+        let has_all_writes = !linearizable.is_empty();
         let mut violations = results.assessment.findings.iter_mut();
         if let Some(first) = violations.find(|it| it.verdict() == RunVerdict::Violation)
             && self.test.ops().is_none()
