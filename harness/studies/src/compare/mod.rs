@@ -60,7 +60,8 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
     let folder = ComparisonFolder::create(&plan.store, &plan.name, &started.compact(), plan.seed)?;
     let selection = Selection::probe(&plan.scenarios)?;
     let mut executor = Batches::new(None)?;
-    if let Some(time) = pacing::slowest(&plan, &mut executor, &folder)? {
+    let mut calibrations = Vec::new();
+    if let Some(time) = pacing::slowest(&plan, &mut executor, &folder, &mut calibrations)? {
         output::note(&format!("faults are scaled to a failover time of {time}"));
         let options = ComparisonOptions {
             failover_time: Some(time),
@@ -70,6 +71,9 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
         plan = options.plan()?;
     }
     let mut field = Field::new(&plan, &folder);
+    for (planned, child) in &calibrations {
+        field.add_calibration(planned, child);
+    }
     for (number, planned) in (1..).zip(&plan.runs) {
         if executor.interrupted().is_some() {
             break;
@@ -197,6 +201,24 @@ impl<'a> Field<'a> {
             self.plan.shapes[run.shape].describe(),
             run.test.seed
         )
+    }
+
+    /// Adds the findings and warnings of a run that measured a failover time. Its faults differ from those of the other
+    /// systems, so it counts for no figure.
+    fn add_calibration(&mut self, planned: &PlannedRun, child: &ChildRun) {
+        let label = self.plan.entrants[planned.entrant].label();
+        child.add_to(&mut self.assessments, &label);
+        let results = child.stored.as_ref().map(|stored| &stored.results);
+        let Some(results) = results.filter(|it| !it.assessment.findings.is_empty()) else {
+            return;
+        };
+        let mut run = child.summary(&label, &planned.test, self.folder);
+        run.command.clone_from(&results.command);
+        run.reason.insert_str(0, "while measuring the failover time: ");
+        output::note(&format!("  {}", run.reason));
+        let report = run.report.as_deref().unwrap_or_default();
+        self.pools[planned.shape][planned.entrant].add_violations(&planned.test, results, report);
+        self.runs.push(run);
     }
 
     /// Adds a finished run. One without results is reported, unless it is the first: then the host allows none.
@@ -389,4 +411,43 @@ fn configuration(plan: &Plan) -> Vec<(String, String)> {
         .chain([("client threads".to_owned(), threads)])
         .chain(shared.filter(|(name, _)| !of_one_run.contains(&name.as_str())))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_violation_in_the_calibration_run_fails_the_comparison() {
+        let store = tempfile::tempdir().unwrap();
+        let options = ComparisonOptions {
+            named: vec!["raft".to_owned()],
+            read_modes: vec!["log".to_owned()],
+            nodes: vec![3],
+            ..ComparisonOptions::default()
+        };
+        let plan = options.plan().unwrap();
+        let folder = ComparisonFolder::create(store.path(), "raft", "20260101T000000Z", 1).unwrap();
+        let compare = |results| {
+            let stored = Stored {
+                results,
+                directory: store.path().join("calibration"),
+                acceleration: None,
+                faster_run: None,
+            };
+            let child = ChildRun {
+                stored: Some(stored),
+                stderr: String::new(),
+            };
+            let mut field = Field::new(&plan, &folder);
+            field.add_calibration(&plan.runs[0], &child);
+            field.finish("", Vec::new()).unwrap()
+        };
+        let violated = compare(crate::samples::run(&crate::samples::findings()[..1]));
+        assert_eq!(violated.verdict, RunVerdict::Violation);
+        assert_eq!(violated.settings[0].rows[0].verdict, ClaimVerdict::Invalid);
+        assert_eq!(violated.assessments["raft"].findings.len(), 1);
+        let warned = compare(crate::samples::warned());
+        assert!(warned.runs.is_empty() && !warned.assessments["raft"].warnings.is_empty());
+    }
 }

@@ -4,6 +4,7 @@ use std::fs;
 
 use splitbrain_nemesis::schedule::ScheduledFault;
 
+use super::child_run::ChildRun;
 use super::plan::{Plan, PlannedRun};
 use crate::calibrate;
 use crate::executor::Batches;
@@ -18,7 +19,7 @@ const NOT_MEASURED: &str = "note: no failover happened. If it takes over a minut
                             `failover = false` in the system file";
 
 /// The longest failover time of the systems, if the default faults are too short for it. A third-party system that states none is
-/// measured in a short run.
+/// measured in a short run. That run is added to `kept` if it has a finding or a warning.
 ///
 /// # Errors
 /// [`Failure::Host`](crate::failure::Failure::Host) if that run cannot be started.
@@ -26,6 +27,7 @@ pub(super) fn slowest(
     plan: &Plan,
     executor: &mut Batches,
     folder: &ComparisonFolder,
+    kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
     let mut slowest = None;
     for (index, entrant) in plan.entrants.iter().enumerate() {
@@ -40,7 +42,7 @@ pub(super) fn slowest(
             match fault.filter(|_| is_unknown && test.schedule_file.is_none()) {
                 Some(fault) if executor.interrupted().is_none() => {
                     output::note(&format!("measuring the failover time of {}", entrant.label()));
-                    let measured = measure(run, fault, &scale, executor, folder)?;
+                    let measured = measure(run, fault, &scale, executor, folder, kept)?;
                     if measured.is_none() {
                         output::note(NOT_MEASURED);
                     }
@@ -59,10 +61,12 @@ fn measure(
     scale: &TimeScale,
     executor: &mut Batches,
     folder: &ComparisonFolder,
+    kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
+    let name = format!("calibration-{}", run.test.name);
     let (store, file) = (
-        folder.path().join("calibration"),
-        folder.path().join("calibration.toml"),
+        folder.path().join(&name),
+        folder.path().join(format!("{name}.toml")),
     );
     let schedule = calibrate::schedule(fault.variant, scale.failover_wait());
     RunFolder::write(
@@ -72,12 +76,16 @@ fn measure(
     let mut run = run.clone();
     run.test.forget_how_faults_were_drawn();
     (run.test.schedule_file, run.test.time_limit) = (Some(file.clone()), calibrate::LOAD);
-    let child = executor.run(run.command(&store)?);
-    // Only the measurement is of use. Whatever else is wrong with the system shows in the runs that count.
-    let _ = (fs::remove_dir_all(&store), fs::remove_file(&file));
-    Ok(child?
-        .stored()
-        .and_then(|stored| calibrate::failover_time(&stored.results)))
+    let child = ChildRun::from(Ok(executor.run(run.command(&store)?)?));
+    let results = child.stored.as_ref().map(|stored| &stored.results);
+    let time = results.and_then(calibrate::failover_time);
+    // A rare bug may not recur in the other runs.
+    if results.is_some_and(|it| !it.assessment.findings.is_empty() || !it.assessment.warnings.is_empty()) {
+        kept.push((run, child));
+    } else {
+        let _ = (fs::remove_dir_all(&store), fs::remove_file(&file));
+    }
+    Ok(time)
 }
 
 /// A note with the median of each system's failover times, if there are at least two systems with any.

@@ -60,6 +60,24 @@ struct ModePool {
     counterexample: Option<Example>,
 }
 
+impl ModePool {
+    /// Keeps the first counterexample to its claim, which may involve other read modes too.
+    fn keep_counterexample(
+        &mut self,
+        claim: &Claim,
+        results: &RunResults,
+        example: &dyn Fn(Counterexample) -> Example,
+    ) {
+        if claim.verdict == ClaimVerdict::Invalid && self.counterexample.is_none() {
+            let of_mode = results.counterexample.as_ref().filter(|found| {
+                let mut names = found.read_mode.split(" + ");
+                names.any(|name| name == claim.read_mode)
+            });
+            self.counterexample = of_mode.cloned().map(example);
+        }
+    }
+}
+
 /// What one run found of a read mode.
 #[derive(Clone, Debug)]
 struct Judged {
@@ -67,7 +85,7 @@ struct Judged {
     claim: Claim,
     /// Its ok reads.
     reads: u64,
-    /// `None` if it is too long to load.
+    /// `None` if it is too long to load, or only its verdict counts.
     history: Option<PathBuf>,
     mode: ReadModeId,
     check_time_limit: Span,
@@ -153,14 +171,7 @@ impl Pool {
             };
             let is_read = |op: &Op| op.action == Action::Read && op.read_mode == Some(id);
             mode.availability.add(&cuts, &near_cuts, test.rate, is_read);
-            if claim.verdict == ClaimVerdict::Invalid && mode.counterexample.is_none() {
-                // One of several modes together is told of under the mode that it is blamed on.
-                let of_mode = results.counterexample.as_ref().filter(|found| {
-                    let mut names = found.read_mode.split(" + ");
-                    names.any(|name| name == claim.read_mode)
-                });
-                mode.counterexample = of_mode.cloned().map(example);
-            }
+            mode.keep_counterexample(claim, results, &example);
             mode.judged.push(Judged {
                 seed: test.seed,
                 claim: claim.clone(),
@@ -174,6 +185,31 @@ impl Pool {
             });
         }
         Ok(())
+    }
+
+    /// Adds only the violated claims of a run.
+    pub(super) fn add_violations(&mut self, test: &Test, results: &RunResults, report: &str) {
+        let example = |ops| Example {
+            seed: test.seed,
+            report: Some(report.to_owned()),
+            ops,
+        };
+        for (index, (mode, claim)) in self.modes.iter_mut().zip(&results.claims).enumerate() {
+            if claim.verdict == ClaimVerdict::Invalid {
+                mode.keep_counterexample(claim, results, &example);
+                mode.judged.push(Judged {
+                    seed: test.seed,
+                    claim: claim.clone(),
+                    reads: 0,
+                    history: None,
+                    mode: ReadModeId(index as u8),
+                    check_time_limit: test.check_time_limit,
+                    versions: VersionScope::default(),
+                    must_differ: false,
+                    clients_moved: false,
+                });
+            }
+        }
     }
 
     /// Adds the reads of a history, or of some of its keys.
