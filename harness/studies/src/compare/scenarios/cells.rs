@@ -1,6 +1,5 @@
 //! From the history of a scenario to the cell of each read mode.
 
-use std::ops::Range;
 use std::path::Path;
 
 use splitbrain_checker::consistency::{Consistency, Models};
@@ -17,6 +16,7 @@ use super::conditions::{Episode, unmet};
 use super::definition::Scenario;
 use super::isolation;
 use super::plan::{Group, Subject};
+use super::stalled_clock;
 use splitbrain_systems::{Asked, ReadModeInfo};
 
 use crate::check::anomaly_names::Naming;
@@ -67,6 +67,8 @@ pub(super) struct Finished<'a> {
     pub(super) history: &'a History,
     /// Whether the driver sends requests to other nodes than the client's own.
     pub(super) is_routed: bool,
+    /// Whether the clients are a user's programs, which may contact any node without reporting it.
+    pub(super) has_client_programs: bool,
     pub(super) events: &'a [NemesisEvent],
     pub(super) directory: &'a Path,
     /// Its report, relative to the comparison's.
@@ -206,8 +208,8 @@ impl Finished<'_> {
     }
 
     fn unexcused(&self, part: &History, read_mode: &str) -> Option<Counterexample> {
-        let deposed = Vec::from_iter(self.episodes(part).map(|it| it.deposed_ns()));
-        stale_outside(part, &deposed, read_mode)
+        let episodes = Vec::from_iter(self.episodes(part));
+        stalled_clock::unexplained(part, &episodes, !self.has_client_programs, read_mode)
     }
 
     /// The episodes, including those that lack a fault because a trigger did not fire.
@@ -300,19 +302,6 @@ impl Finished<'_> {
     }
 }
 
-/// A stale read that no leader can have served during one of these periods. A deposed leader has every write that was
-/// acknowledged before its clock stalled, and stops serving when it steps down.
-fn stale_outside(part: &History, deposed_ns: &[Range<u64>], read_mode: &str) -> Option<Counterexample> {
-    let mut stale = staleness(part);
-    stale.reads.retain(|read| {
-        let missed_ns = read.invoked_ns - read.behind_ns;
-        !deposed_ns
-            .iter()
-            .any(|it| it.contains(&missed_ns) && it.contains(&read.invoked_ns))
-    });
-    example::stalest(part, &stale, read_mode)
-}
-
 /// The cell of a read mode under the random faults, from its `rows` in all cluster sizes: the worst of them.
 pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetails)>) -> Option<Cell> {
     let rank = |(row, _): &&(Row, RowDetails)| {
@@ -350,34 +339,4 @@ pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetai
     cell.anomaly = anomaly.map(str::to_owned);
     cell.example.clone_from(example);
     Some(cell)
-}
-
-#[cfg(test)]
-mod tests {
-    use splitbrain_checker::history::{Action, Value};
-
-    use super::super::conditions::tests::{read, write};
-    use super::*;
-
-    #[test]
-    fn a_deposed_leader_explains_only_the_writes_and_reads_of_its_period() {
-        let newer = Op {
-            action: Action::Write { value: Value(2) },
-            ..write(110..120)
-        };
-        let stale = Op {
-            observed: Some(Some(Value(1))),
-            ..read(130..140)
-        };
-        let history = History {
-            ops: vec![write(10..20), newer, stale],
-            nodes: vec!["n1".into(), "n2".into()],
-            ..History::default()
-        };
-        let is_violation = |period| stale_outside(&history, &[period], "lease").is_some();
-        assert_eq!(
-            [100..200, 125..200, 100..125].map(is_violation),
-            [false, true, true]
-        );
-    }
 }

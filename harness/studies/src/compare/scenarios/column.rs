@@ -169,13 +169,15 @@ impl Column {
         let (subject, planned, group) = (job.subject, &job.run, &job.group);
         let directory = RunFolder::open(&stored.directory)?;
         let read = RunHistory::read(&planned.test, &directory.history());
+        let driver = subject.entrant.system.properties().driver;
         let finished = Finished {
             scenario: self.scenario,
             label: &subject.entrant.label(),
             test: &planned.test,
             results: &stored.results,
             history: &read.map_err(|error| Failure::host(error.to_string()))?.history,
-            is_routed: subject.entrant.system.properties().driver.routes_requests(),
+            is_routed: driver.routes_requests(),
+            has_client_programs: driver.starts_programs(),
             events: &read_nemesis(&directory.nemesis())?,
             directory: &stored.directory,
             report,

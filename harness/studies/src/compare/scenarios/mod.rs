@@ -9,6 +9,7 @@ mod conditions;
 mod definition;
 mod isolation;
 mod plan;
+mod stalled_clock;
 
 pub(super) use cells::Observation;
 pub(super) use column::Column;
