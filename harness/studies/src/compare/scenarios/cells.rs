@@ -193,7 +193,7 @@ impl Finished<'_> {
         let lacks_bytes = cell.overloaded && cell.costs.iter().any(|it| it.bytes.is_none());
         Observation {
             cell,
-            held: (!is_assumption_broken).then_some(held),
+            held: (!is_assumption_broken || is_violated || is_unexcused).then_some(held),
             is_unexcused,
             // An anomaly replaces neither a measurement nor the evidence of its run.
             is_missed: !is_tested && self.scenario.is_measurement()
