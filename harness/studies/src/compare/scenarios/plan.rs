@@ -120,6 +120,8 @@ impl Subject<'_> {
         Ok(
             if scenario == Scenario::ReadCost && !(on_observers && properties.driver.has_isolation_levels()) {
                 None
+            } else if test.mix.writers.is_some() {
+                Some("it needs writers at every node; omit --writers if the system allows that")
             } else if test.layout().voters < 2 && !on_observers {
                 Some("it has a single node")
             } else if on_observers && properties.driver.has_isolation_levels() {
@@ -206,7 +208,8 @@ impl Subject<'_> {
             concurrency: Some(Concurrency::Threads(clients)),
             rate: Some(rate),
             mix: Some(MIX),
-            readers: Some(0),
+            readers: test.mix.writers.is_none().then_some(0),
+            writers: test.mix.writers,
             keys: Some(1),
             move_every: moves.then_some(MOVE_EVERY),
             op_timeout: Some(test.op_timeout),
@@ -290,4 +293,34 @@ fn is_linearizable(mode: &ReadModeInfo) -> bool {
 /// A read mode's name as a part of a file name.
 fn plain(name: &str) -> String {
     name.replace(|c: char| !c.is_ascii_alphanumeric(), "-")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::compare::ComparisonOptions;
+
+    #[test]
+    fn no_scenario_has_more_writers_than_were_requested() {
+        let options = ComparisonOptions {
+            named: vec!["raft".to_owned()],
+            writers: Some(1),
+            ..ComparisonOptions::default()
+        };
+        let plan = options.plan().unwrap();
+        let subject = Subject {
+            entrant: &plan.entrants[0],
+            modes: plan.entrants[0].modes_in(0),
+            base: &plan.runs[0],
+            failover: None,
+            start_up: Duration::ZERO,
+        };
+        let group = vec![subject.modes[0]];
+        for scenario in Scenario::ALL {
+            let reason = subject.unsupported_reason(scenario, &group).unwrap();
+            assert_eq!(reason.is_none(), scenario == Scenario::ReadCost);
+        }
+        let run = subject.run(Scenario::ReadCost, &group, Path::new("unused"), false);
+        assert_eq!(run.unwrap().test.mix.writers, Some(1));
+    }
 }
