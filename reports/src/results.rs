@@ -89,15 +89,15 @@ pub struct StalenessFigures {
     pub reads: u64,
     /// Reads that were provably stale.
     pub stale_reads: u64,
-    /// Stale reads per million reads.
+    /// Stale reads per million reads of the load.
     pub stale_per_million: f64,
     /// Worst staleness, in versions of the key.
     pub versions_behind_max: u64,
-    /// 99th percentile over all reads, in versions.
+    /// 99th percentile over the reads of the load, in versions.
     pub versions_behind_p99: u64,
     /// Worst staleness, in milliseconds.
     pub ms_behind_max: f64,
-    /// 99th percentile over all reads, in milliseconds.
+    /// 99th percentile over the reads of the load, in milliseconds.
     pub ms_behind_p99: f64,
     /// Reads of a value whose write was invoked after they returned.
     pub future_reads: u64,
@@ -399,6 +399,9 @@ pub struct RunResults {
     pub teardown_ms: Option<f64>,
     /// How long load ran, seconds.
     pub load_seconds: f64,
+    /// When the load ended, on the history's clock. Later operations, such as the final reads, count for no rate or percentile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load_end_ns: Option<u64>,
     /// Ops by outcome.
     pub ops: OpCounts,
     /// Latency of all ok ops.

@@ -237,10 +237,14 @@ impl<'a> RowView<'a> {
         !self.row.promise.is_empty() && self.row.promise != self.row.claim
     }
 
-    /// Reads, and those of them that were stale.
+    /// The stale reads and all reads. Unlike the rate, both include the final reads.
     fn of_reads(&self) -> String {
         let staleness = &self.row.staleness;
-        format!("{} of {}", count(staleness.stale_reads), count(staleness.reads))
+        format!(
+            "{} of {} with final reads",
+            count(staleness.stale_reads),
+            count(staleness.reads)
+        )
     }
 }
 

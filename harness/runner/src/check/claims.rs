@@ -391,4 +391,19 @@ mod tests {
         let checked = judged(&history, "");
         assert_eq!((checked.claims.len(), checked.claims[0].verdict), (2, Valid));
     }
+
+    #[test]
+    fn the_final_reads_do_not_dilute_the_rate_of_stale_reads() {
+        let mut history = history_with_stale_reads(2 * OK_OPS_MIN);
+        let load_end_ns = 20 * OK_OPS_MIN + 15;
+        for op in history.ops.iter_mut().filter(|op| op.invoked_ns > load_end_ns) {
+            (op.observed, op.version) = (Some(Some(Value(1))), Some(Version(1)));
+        }
+        let options = TestOptions::from_command("splitbrain run --read-mode log,leader-local").unwrap();
+        let test = crate::config::configure(options).unwrap();
+        let limits = JudgeOptions::of_run(test.check_time_limit).with_load_end(Some(load_end_ns));
+        let checked = check_claims(&test, &RunHistory::of_registers(history), &limits).unwrap();
+        let figures = &checked.claims[1].staleness;
+        assert_eq!((figures.reads, figures.stale_per_million), (2 * OK_OPS_MIN, 1e6));
+    }
 }

@@ -60,6 +60,9 @@ pub struct JudgeOptions {
     /// Whether a run of ours is judged, whose objects began as its workload says.
     #[arg(skip)]
     is_of_run: bool,
+    /// When the load of the run ended, if that is known.
+    #[arg(skip)]
+    load_end_ns: Option<u64>,
 }
 
 impl JudgeOptions {
@@ -77,8 +80,19 @@ impl JudgeOptions {
             certifies: false,
             until: None,
             is_of_run: true,
+            load_end_ns: None,
         }
         .for_part(1)
+    }
+
+    /// The same, for a run whose load ended at this time.
+    pub(crate) fn with_load_end(self, load_end_ns: Option<u64>) -> Self {
+        Self { load_end_ns, ..self }
+    }
+
+    /// Whether an operation that was invoked at this time is part of the load, as opposed to a final read.
+    pub(super) fn is_of_load(&self, invoked_ns: u64) -> bool {
+        self.load_end_ns.is_none_or(|end_ns| invoked_ns <= end_ns)
     }
 
     /// The same limits, for calls of `model` by a claim of a run.

@@ -96,7 +96,10 @@ impl ClaimChecker for RegisterClaims<'_> {
             let strongest = strongest(&self.models(&part, limits), claim, clients_moved(&part, modes));
             claim.strongest_model = strongest.map(|model| model.name().to_owned());
         }
-        claim.staleness = results::figures(&staleness(&part));
+        let measured = staleness(&part);
+        claim.staleness = results::figures(&measured);
+        let of_load = measured.summary_of(|read| limits.is_of_load(read.invoked_ns));
+        results::set_rates(&mut claim.staleness, &of_load);
         if modes.len() == 1 {
             claim.staleness = results::with_atomicity(std::mem::take(&mut claim.staleness), &part);
         }

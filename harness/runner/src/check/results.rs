@@ -8,7 +8,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::counterexample::{self, Weakening};
 use splitbrain_checker::history::{Action, History, Op, OpIndex, Outcome, ReadModeId};
 use splitbrain_checker::linearizable::{Options, Verdict};
-use splitbrain_checker::staleness::{ReadStaleness, Staleness, staleness};
+use splitbrain_checker::staleness::{ReadStaleness, Staleness, StalenessSummary, staleness};
 use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::results::{
     ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures,
@@ -81,6 +81,13 @@ pub fn figures(staleness: &Staleness) -> StalenessFigures {
         k_at_least: None,
         k_at_most: None,
     }
+}
+
+/// Sets the rate and the percentiles to those of the reads of the load. The final reads may outnumber them, and follow recovery.
+pub fn set_rates(figures: &mut StalenessFigures, of_load: &StalenessSummary) {
+    figures.stale_per_million = of_load.stale_per_million;
+    figures.versions_behind_p99 = of_load.versions_behind_p99;
+    figures.ms_behind_p99 = of_load.ms_behind_p99;
 }
 
 /// How long the search for the least k may take. Its bounds need no search.

@@ -404,6 +404,7 @@ impl<'a> Conclusion<'a> {
         results.teardown_ms = Some(recorded.teardown.as_secs_f64() * 1e3);
         results.check_ms = examined.check_time.as_secs_f64() * 1e3;
         results.load_seconds = examined.load_seconds;
+        results.load_end_ns = examined.load_end_ns;
         results.ops = examined.counts.clone();
         results.latency_ms = latency_ms(after.latencies.all());
         results.availability = examined.served.fraction();

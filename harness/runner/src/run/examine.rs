@@ -28,6 +28,8 @@ pub(super) struct Examined {
     pub(super) checked: Checked,
     pub(super) check_time: Duration,
     pub(super) load_seconds: f64,
+    /// When the load ended, unless the run failed before that.
+    pub(super) load_end_ns: Option<u64>,
     pub(super) counts: OpCounts,
     pub(super) served: Served,
     /// See [`evidence::count_quiet_ops`].
@@ -71,7 +73,8 @@ pub(super) fn examine(
         })
     };
     let (mut lost, mut shortage, mut started) = (None, None, Instant::now());
-    let limits = || JudgeOptions::of_run(test.check_time_limit);
+    let load_end_ns = Some(after.load_end_ns).filter(|ns| *ns > 0);
+    let limits = || JudgeOptions::of_run(test.check_time_limit).with_load_end(load_end_ns);
     let (run, checked) = if let Some(long) = Long::for_run(test, &file, tally.invoked) {
         let outcome = long.check(&limits(), after.load_end_ns, &mut |part| {
             count(part);
@@ -136,6 +139,7 @@ pub(super) fn examine(
         checked,
         check_time: started.elapsed(),
         load_seconds,
+        load_end_ns,
         counts,
         served,
         quiet_ops,

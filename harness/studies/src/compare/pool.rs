@@ -53,6 +53,8 @@ pub(super) struct Pool {
 #[derive(Debug, Default)]
 struct ModePool {
     staleness: Staleness,
+    /// The same without the final reads.
+    of_load: Staleness,
     availability: Counts,
     judged: Vec<Judged>,
     worst_ns: u64,
@@ -139,6 +141,7 @@ impl Pool {
         let (file, scope, must_differ) = (folder.history(), test.versions()?, test.has_exact_versions());
         let (mut near_cuts, mut ok_reads) = (NearCuts::default(), vec![0; self.modes.len()]);
         let (mut versions, mut have_moved) = (VersionScope::default(), vec![false; self.modes.len()]);
+        let load_end_ns = results.load_end_ns.unwrap_or(u64::MAX);
         let mut add_part = |recorded: &History| {
             let ordered = Ordered::new(recorded, scope, must_differ);
             versions = ordered.versions.unwrap_or_default();
@@ -146,9 +149,9 @@ impl Pool {
             for (mode, have_moved) in have_moved.iter_mut().enumerate() {
                 *have_moved = *have_moved || clients_moved(recorded, &[mode]);
             }
-            self.add_ops(test, &ordered.history, versions, &mut ok_reads);
+            self.add_ops(test, &ordered.history, versions, load_end_ns, &mut ok_reads);
             if self.is_of_registers {
-                self.add_staleness(&ordered.history, &results.claims, &example);
+                self.add_staleness(&ordered.history, &results.claims, load_end_ns, &example);
             }
         };
         let long = Long::of(test, &file, Some(results.ops.total));
@@ -217,6 +220,7 @@ impl Pool {
         &mut self,
         history: &History,
         claims: &[Claim],
+        load_end_ns: u64,
         example: &dyn Fn(Counterexample) -> Example,
     ) {
         for (index, (mode, claim)) in self.modes.iter_mut().zip(claims).enumerate() {
@@ -227,13 +231,22 @@ impl Pool {
                 mode.worst_ns = worst_ns;
                 mode.stale_example = example::stalest(&part, &found, &claim.read_mode).map(example);
             }
+            let of_load = found.reads.iter().filter(|read| read.invoked_ns <= load_end_ns);
+            mode.of_load.reads.extend(of_load);
             mode.staleness.reads.extend(found.reads);
             mode.staleness.unjudged += found.unjudged;
         }
     }
 
     /// Adds the latencies and the lost writes of a history, or of some of its keys, and counts its `ok_reads` by read mode.
-    fn add_ops(&mut self, test: &Test, history: &History, versions: VersionScope, ok_reads: &mut [u64]) {
+    fn add_ops(
+        &mut self,
+        test: &Test,
+        history: &History,
+        versions: VersionScope,
+        load_end_ns: u64,
+        ok_reads: &mut [u64],
+    ) {
         for op in history.ops.iter().filter(|op| op.outcome == Outcome::Ok) {
             let kind = match (op.action, op.read_mode) {
                 (Action::Read, Some(ReadModeId(mode))) => usize::from(mode),
@@ -242,8 +255,11 @@ impl Pool {
             };
             ok_reads.get_mut(kind).into_iter().for_each(|count| *count += 1);
             self.ok_cas += u64::from(matches!(op.action, Action::Cas { .. }));
-            self.latencies
-                .record(Some(kind), op.invoked_ns, op.invoked_ns, op.end_ns());
+            // The final reads are a burst, whose latency is mostly queueing.
+            if op.invoked_ns <= load_end_ns {
+                self.latencies
+                    .record(Some(kind), op.invoked_ns, op.invoked_ns, op.end_ns());
+            }
         }
         if !self.is_of_registers {
             let is_update = |op: &&Op| op.action != Action::Read && op.outcome == Outcome::Ok;
@@ -299,7 +315,9 @@ impl Pool {
         }
         let have_moved = mode.judged.iter().any(|run| run.clients_moved)
             || scenarios.iter().any(|it| it.cell.clients_moved);
-        let reads = &mode.staleness.reads;
+        let mut figures = results::figures(&mode.staleness);
+        results::set_rates(&mut figures, &mode.of_load.summary());
+        let reads = &mode.of_load.reads;
         let ms: Vec<f64> = reads.iter().map(|read| read.ms_behind()).collect();
         let versions: Vec<f64> = reads.iter().map(|read| read.versions_behind as f64).collect();
         let mut details = RowDetails::default();
@@ -316,7 +334,7 @@ impl Pool {
                 true => strongest(&mode.judged, &scenarios, have_moved)?.map(|model| model.name().to_owned()),
                 false => (verdict == ClaimVerdict::Valid).then(|| claim.claim.clone()),
             },
-            staleness: results::figures(&mode.staleness),
+            staleness: figures,
             reads: (!self.is_of_registers).then(|| mode.judged.iter().map(|run| run.reads).sum()),
             read_latency_ms: self.latency(index),
             availability: mode.availability.clone().finish(),

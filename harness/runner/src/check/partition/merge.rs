@@ -59,9 +59,14 @@ pub(super) fn merge(all: &mut Checked, part: Checked) {
     };
 }
 
-/// Histograms of how many versions and milliseconds the stale reads of one mode were behind.
+/// The reads of one mode during the load.
 #[derive(Clone, Default)]
-pub(super) struct Lags([BTreeMap<u64, u64>; 2]);
+pub(super) struct Lags {
+    /// How many succeeded.
+    pub(super) reads: u64,
+    /// By how many versions and milliseconds the stale ones were behind.
+    histograms: [BTreeMap<u64, u64>; 2],
+}
 
 /// Without these bits of its mantissa, an `f64` is at most 0.1% lower. The remaining bits sort like the number.
 const DROPPED_BITS: u32 = 42;
@@ -69,7 +74,7 @@ const DROPPED_BITS: u32 = 42;
 impl Lags {
     pub(super) fn push(&mut self, read: &ReadStaleness) {
         for (counts, lag) in self
-            .0
+            .histograms
             .iter_mut()
             .zip([read.versions_behind as f64, read.ms_behind])
         {
@@ -77,13 +82,17 @@ impl Lags {
         }
     }
 
-    /// Sets the 99th percentiles over all reads, by nearest rank.
-    pub(super) fn set_percentiles(&self, figures: &mut StalenessFigures) {
-        let [versions, ms] = self.0.each_ref().map(|counts| {
+    /// Sets the rate of stale reads, and the 99th percentiles by nearest rank.
+    pub(super) fn set_rates(&self, figures: &mut StalenessFigures) {
+        // The staleness of some reads may be unknown.
+        let measured = self.reads.min(figures.reads);
+        let stale: u64 = self.histograms[0].values().sum();
+        figures.stale_per_million = 1e6 * stale as f64 / measured.max(1) as f64;
+        let [versions, ms] = self.histograms.each_ref().map(|counts| {
             let mut reads = 0;
             let bucket = counts.iter().rev().find(|(_, count)| {
                 reads += **count;
-                reads > figures.reads / 100
+                reads > measured / 100
             });
             bucket.map_or(0.0, |(bits, _)| f64::from_bits(bits << DROPPED_BITS))
         });
@@ -91,7 +100,7 @@ impl Lags {
     }
 }
 
-/// Counts and maxima are exact. A percentile is the greatest of the parts, until [`Lags`] replaces it.
+/// Counts and maxima are exact. The rate and the percentiles are estimates, until [`Lags`] replaces them.
 fn figures(a: &StalenessFigures, b: &StalenessFigures) -> StalenessFigures {
     let (reads, stale_reads) = (a.reads + b.reads, a.stale_reads + b.stale_reads);
     StalenessFigures {

@@ -249,8 +249,11 @@ impl<'a> Parts<'a> {
             progress.screen(history, &floors);
             let ordered = Ordered::new(history, test.versions()?, test.has_exact_versions());
             let stale = stale_reads(&ordered.history);
+            let limits = progress.limits;
+            let is_of_load = |op: &Op| limits.is_none_or(|it| it.is_of_load(op.invoked_ns));
             for read in &stale {
-                if let Some(mode) = history.ops[read.op_index.0 as usize].read_mode {
+                let op = &history.ops[read.op_index.0 as usize];
+                if let Some(mode) = op.read_mode.filter(|_| is_of_load(op)) {
                     progress.lags[usize::from(mode.0)].push(read);
                 }
             }
@@ -272,9 +275,9 @@ impl<'a> Parts<'a> {
             for (mode, (ops, reads)) in progress.counts.iter_mut().enumerate() {
                 let of_mode = history.ops.iter().filter(|op| is_of(op, mode));
                 *ops += of_mode.clone().count() as u64;
-                *reads += of_mode
-                    .filter(|op| op.action == Action::Read && op.outcome == Outcome::Ok)
-                    .count();
+                let ok_reads = of_mode.filter(|op| op.action == Action::Read && op.outcome == Outcome::Ok);
+                *reads += ok_reads.clone().count();
+                progress.lags[mode].reads += ok_reads.filter(|op| is_of_load(op)).count() as u64;
             }
         }
         let suspects = progress.floors.iter().filter_map(|(.., keys)| *keys);
@@ -422,7 +425,7 @@ impl Progress<'_> {
             self.checked = Checked::empty(self.test);
         }
         for (mode, (claim, (ops, reads))) in self.checked.claims.iter_mut().zip(&self.counts).enumerate() {
-            self.lags[mode].set_percentiles(&mut claim.staleness);
+            self.lags[mode].set_rates(&mut claim.staleness);
             let too_few = ((*reads as u64) < self.test.ok_ops_min()).then(|| too_few_reads(*reads as u64));
             if let Some(gap) = gap.or(too_few.as_deref()) {
                 claim.strongest_model = None;

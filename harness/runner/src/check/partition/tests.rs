@@ -100,7 +100,8 @@ fn test() -> Test {
 }
 
 fn limits(test: &Test) -> JudgeOptions {
-    JudgeOptions::of_run(test.check_time_limit)
+    // The last quarter of the history stands for the final reads.
+    JudgeOptions::of_run(test.check_time_limit).with_load_end(Some(10 * (OPS - OPS / 4)))
 }
 
 fn parts<'a>(test: &'a Test, file: &'a Path) -> Parts<'a> {
@@ -209,6 +210,8 @@ fn a_history_has_the_same_verdicts_in_parts_as_whole() {
                 found.staleness.stale_reads, expected.staleness.stale_reads,
                 "{flaw:?}"
             );
+            let error = found.staleness.stale_per_million - expected.staleness.stale_per_million;
+            assert!(error.abs() < 1e-3, "{flaw:?}");
             assert_eq!(found.strongest_model, expected.strongest_model, "{flaw:?}");
             let exact_ms = expected.staleness.ms_behind_p99;
             assert!(
