@@ -7,6 +7,8 @@ use crate::read_cost::Role;
 
 /// A node has served until the end if it did after this share of the partition. Its reads are not continuous.
 const END_SHARE: f64 = 0.85;
+/// The time at which a node stopped is withheld if it may be wrong by more than this.
+const GAP_MAX_MS: f64 = 1_000.0;
 
 /// The reads of one mode at one isolated node. Times are in milliseconds from the start of the partition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -18,6 +20,8 @@ pub struct Isolation {
     pub partition_ms: f64,
     /// When the last successful read began, if there was one.
     pub served_ms: Option<f64>,
+    /// When the first unsuccessful read after it began, if there was one.
+    pub failed_ms: Option<f64>,
     /// The reads in the last third of the partition, and how many of them succeeded.
     pub steady: Slots,
     /// The times of some reads, each with its staleness. They include the stalest one.
@@ -32,9 +36,26 @@ impl Isolation {
             role,
             partition_ms,
             served_ms: None,
+            failed_ms: None,
             steady: Slots::default(),
             staleness_ms: Vec::new(),
         }
+    }
+
+    /// Whether the reads show if the node stopped serving. The absence of reads does not.
+    #[must_use]
+    pub fn is_conclusive(&self) -> bool {
+        self.served_ms.is_none() || self.failed_ms.is_some() || self.serves_until_end()
+    }
+
+    /// Whether the reads were frequent enough to show when it stopped.
+    pub(super) fn is_precise(&self) -> bool {
+        self.failed_ms
+            .is_some_and(|ms| ms - self.served_ms.unwrap_or(0.0) <= GAP_MAX_MS)
+    }
+
+    fn serves_until_end(&self) -> bool {
+        self.served_ms > Some(self.partition_ms * END_SHARE)
     }
 
     fn stalest_ms(&self) -> f64 {
@@ -57,10 +78,7 @@ pub(super) enum Minority {
 
 impl Minority {
     pub(super) fn of(isolations: &[Isolation]) -> Option<Self> {
-        let mut serving = isolations
-            .iter()
-            .filter(|it| it.served_ms > Some(it.partition_ms * END_SHARE))
-            .peekable();
+        let mut serving = isolations.iter().filter(|it| it.serves_until_end()).peekable();
         let served_ms = isolations.iter().filter_map(|it| it.served_ms).reduce(f64::max);
         Some(match serving.peek().copied() {
             _ if isolations.is_empty() => return None,
@@ -70,10 +88,10 @@ impl Minority {
         })
     }
 
-    /// For how long it serves, in a word. The time is withheld if the host was overloaded.
-    pub(super) fn duration(self, partition_ms: f64, is_overloaded: bool) -> String {
+    /// For how long it serves, in a word. The time is withheld if it is unreliable.
+    pub(super) fn duration(self, partition_ms: f64, is_unreliable: bool) -> String {
         match self {
-            Self::Never | Self::Stops(_) if is_overloaded => "stops".to_owned(),
+            Self::Never | Self::Stops(_) if is_unreliable => "stops".to_owned(),
             Self::Never => "0\u{a0}s".to_owned(),
             Self::Stops(ms) => format!("{:.1}\u{a0}s", (ms / 100.0).ceil().max(1.0) / 10.0),
             Self::Unbounded | Self::Fresh => format!(">{}\u{a0}s", (partition_ms / 1e3).floor()),
@@ -117,5 +135,21 @@ mod tests {
             ["0.9\u{a0}s", "stops"]
         );
         assert_eq!(Minority::Never.duration(6e3, true), "stops");
+    }
+
+    #[test]
+    fn only_a_failed_read_shows_that_a_node_stopped() {
+        let shows = |served_ms, failed_ms| {
+            let node = Isolation {
+                served_ms: Some(served_ms),
+                failed_ms,
+                ..Isolation::new(Role::Follower, 6e3)
+            };
+            (node.is_conclusive(), node.is_precise())
+        };
+        assert_eq!(shows(4.9e3, None), (false, false));
+        assert_eq!(shows(5.9e3, None), (true, false));
+        assert_eq!(shows(2e3, Some(5e3)), (true, false));
+        assert_eq!(shows(2e3, Some(2.2e3)), (true, true));
     }
 }

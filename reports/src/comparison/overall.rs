@@ -99,10 +99,9 @@ impl<'a> Mode<'a> {
             .iter()
             .map(|it| it.partition_ms)
             .reduce(f64::min)?;
-        Some(
-            self.minority()?
-                .duration(partition_ms, self.is_partition_overloaded),
-        )
+        let is_unreliable =
+            self.is_partition_overloaded || !self.isolations.iter().all(Isolation::is_precise);
+        Some(self.minority()?.duration(partition_ms, is_unreliable))
     }
 
     /// Its availability in a minority: late in the long partition, or without one, under the random faults if they measured enough.

@@ -17,7 +17,7 @@ fn millis(ns: u64) -> f64 {
 }
 
 /// The reads of a mode at the target of an episode. Returns `None` unless the last third of the partition has both reads there
-/// and writes elsewhere, because only that shows a steady state.
+/// and writes elsewhere, because only that shows a steady state, and unless the reads show whether the node stopped.
 pub(super) fn observe(
     episode: &Episode<'_>,
     mode: ReadModeId,
@@ -50,6 +50,11 @@ pub(super) fn observe(
         }
     }
 
+    isolation.failed_ms = episode
+        .reads(mode)
+        .filter(|op| op.outcome != Outcome::Ok && partition.contains(&op.invoked_ns))
+        .map(|op| millis(op.invoked_ns - partition.start))
+        .find(|ms| Some(*ms) > isolation.served_ms);
     if isolation.steady.total == 0 {
         // With a long timeout, one read can wait for the rest of the partition.
         let is_waiting =
@@ -74,5 +79,5 @@ pub(super) fn observe(
         .into_values()
         .map(|(behind, at)| (millis(at), millis(behind)))
         .collect();
-    (isolation.steady.total > 0).then_some(isolation)
+    (isolation.steady.total > 0 && isolation.is_conclusive()).then_some(isolation)
 }
