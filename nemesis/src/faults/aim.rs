@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use rand_chacha::ChaCha8Rng;
 
 use super::{Arena, Evidence, FaultError};
+use crate::compat::AddedVariant;
 use crate::node::{Node, NodeSet, names};
 use crate::process::NodeState;
 use crate::rng;
@@ -73,7 +74,10 @@ impl Aim {
         }
         self.cut_off = leave_alone(arena.cut_off, &mut candidates);
         let leaders = match self.set {
-            NodeSet::Primaries => find_leaders(arena, &candidates, self.leader_patience),
+            NodeSet::Primaries => targeted(
+                self.variant,
+                find_leaders(arena, &candidates, self.leader_patience),
+            ),
             _ => Vec::new(),
         };
         self.leaderless = self.set == NodeSet::Primaries && leaders.is_empty();
@@ -109,6 +113,15 @@ impl Aim {
         if self.leaderless {
             evidence.sentences.push(instead_of_leader(struck, done));
         }
+    }
+}
+
+/// Those of the `leaders` that a fault targets. A stall targets only the latest: a deposed leader may still report that it
+/// leads, and two stalled nodes can prevent every election.
+fn targeted(variant: FaultVariant, leaders: Vec<Node>) -> Vec<Node> {
+    match variant.added() {
+        Some(AddedVariant::LeaderStalls) => Vec::from_iter(leaders.last().copied()),
+        _ => leaders,
     }
 }
 
@@ -207,6 +220,16 @@ mod tests {
         // This returns before the timeout.
         let found = wait_for_leaders(&primaries, &Node::range(3), Duration::from_secs(600));
         assert_eq!(found, [Node(2)]);
+    }
+
+    #[test]
+    fn only_the_latest_leader_is_stalled() {
+        let leaders = || vec![Node(3), Node(1)];
+        assert_eq!(targeted(FaultVariant::leader_stalls(), leaders()), [Node(1)]);
+        assert_eq!(
+            targeted(FaultVariant::Kill(NodeSet::Primaries), leaders()),
+            leaders()
+        );
     }
 
     #[test]

@@ -132,7 +132,7 @@ impl Finished<'_> {
         if refutation.is_none() && !is_violated {
             if let Some(reason) = inconclusive {
                 return Observation {
-                    is_missed: self.is_starved(),
+                    is_missed: self.is_starved() || self.is_partly_triggered(),
                     ..Observation::not_tested(self.label, &claim.read_mode, reason)
                 };
             }
@@ -205,6 +205,16 @@ impl Finished<'_> {
 
     fn is_starved(&self) -> bool {
         self.results.overloaded && self.results.verdict == RunVerdict::Unknown
+    }
+
+    /// Whether only some of its equal episodes met their triggers, which shows that the system can run the scenario.
+    fn is_partly_triggered(&self) -> bool {
+        let length = self.scenario.faults().len();
+        let is_triggered = |it: &Episode<'_>| {
+            it.faults.len() == length && it.faults.iter().all(|fault| !fault.missed_trigger)
+        };
+        let triggered = length * self.episodes(self.history).filter(is_triggered).count();
+        self.scenario.needs_failover() && (1..self.results.faults_scheduled).contains(&triggered)
     }
 
     fn unexcused(&self, part: &History, read_mode: &str) -> Option<Counterexample> {

@@ -26,7 +26,6 @@ impl<'a> Episode<'a> {
     }
 
     fn is_target(&self, node: &String) -> bool {
-        // A stall affects every node that reports that it leads, but only one of them is isolated.
         self.faults.iter().all(|fault| fault.nodes.contains(node))
     }
 
