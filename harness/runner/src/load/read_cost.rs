@@ -21,9 +21,11 @@ use crate::workload::ops::Op;
 /// The delays between the nodes. They are far above the noise of a host, and far below usual election timeouts. A read
 /// that waits for a timer or a CPU is unlikely to fit both.
 const DELAYS: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(30)];
-/// The number of reads without a delay, and with each.
+/// The number of reads in a series without a delay, and with each delay.
 const READS: u32 = 50;
 const DELAYED_READS: usize = 5;
+/// The most series without a delay. Two must agree, because a periodic burst may fall into one.
+const SERIES_MAX: usize = 3;
 /// How much the pause after each delayed read grows.
 const STAGGER: Duration = Duration::from_millis(7);
 /// How often the first read of a client may fail, for example because its session has expired.
@@ -35,6 +37,10 @@ const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 const IDLE: Duration = Duration::from_secs(1);
 /// Less than one message and its acknowledgement per read is the noise of the heartbeats.
 const BYTES_MIN: f64 = 100.0;
+/// Fewer syncs per read and node are rounded to none.
+const SYNCS_MIN: f64 = 0.05;
+/// By which share two series may differ.
+const SERIES_ERROR_MAX: f64 = 0.2;
 /// How far a measured number of one-way delays may be from a whole number.
 const HOPS_ERROR_MAX: f64 = 0.2;
 
@@ -124,19 +130,20 @@ impl Probe<'_> {
         // The delayed packets of the previous measurement must not count.
         time::sleep(2 * DELAYS[1]).await;
         let placement = (self.view.leaders(), client.session.server());
-        let (mut times, start, before) = (Vec::new(), Instant::now(), self.counters());
-        for _ in 0..READS {
-            let Some(time) = self.read(client).await? else {
+        let nodes = self.cluster.network().nodes().len() as f64;
+        let (mut times, mut series, begun) = (Vec::new(), Vec::new(), Instant::now());
+        let (mut bytes, mut syncs) = (None, None);
+        while series.len() < SERIES_MAX && (bytes.is_none() || syncs.is_none()) {
+            let Some(counted) = self.series(client, &mut times).await? else {
                 return Ok(Some(cost));
             };
-            times.push(time);
+            series.push(counted);
+            bytes = agreed(series.iter().map(|it| it[0]), BYTES_MIN);
+            syncs = agreed(series.iter().map(|it| it[1] / nodes), SYNCS_MIN);
         }
-        let (counted, seconds) = (self.counted_since(before), start.elapsed().as_secs_f64());
-        let [bytes, syncs] =
-            [0, 1].map(|at| (counted[at] as f64 - self.idle[at] * seconds).max(0.0) / f64::from(READS));
+        let seconds_per_read = begun.elapsed().as_secs_f64() / times.len() as f64;
         times.sort_unstable();
-        let waiting =
-            seconds / f64::from(READS) - (times[times.len() / 4] + TAIL + TIMER_RESOLUTION).as_secs_f64();
+        let waiting = seconds_per_read - (times[times.len() / 4] + TAIL + TIMER_RESOLUTION).as_secs_f64();
         let mut estimates = Vec::new();
         for delay in DELAYS {
             self.set_latency(delay)?;
@@ -159,12 +166,28 @@ impl Probe<'_> {
             return Ok(Some(cost));
         }
         cost.round_trips = estimates[0].filter(|_| estimates[0] == estimates[1]);
-        let idle = self.idle[0] * seconds / f64::from(READS);
-        cost.bytes = reliable_bytes(bytes, (idle, self.idle[0] * waiting), cost.round_trips);
+        let idle = (self.idle[0] * seconds_per_read, self.idle[0] * waiting);
+        cost.bytes = bytes.and_then(|bytes| reliable_bytes(bytes, idle, cost.round_trips));
         // If not even the writes were synced, the data may be on a disk that is not observed.
-        let nodes = self.cluster.network().nodes().len();
-        cost.syncs = (self.cluster.syncs() > 0).then(|| (10.0 * syncs / nodes as f64).round() / 10.0);
+        cost.syncs = syncs
+            .filter(|_| self.cluster.syncs() > 0)
+            .map(|syncs| (10.0 * syncs).round() / 10.0);
         Ok(Some(cost))
+    }
+
+    /// The bytes and syncs per read in a series of reads, if all succeed. Adds their latencies to `times`.
+    async fn series(&self, client: &mut Client, times: &mut Vec<Duration>) -> io::Result<Option<[f64; 2]>> {
+        let (start, before) = (Instant::now(), self.counters());
+        for _ in 0..READS {
+            let Some(time) = self.read(client).await? else {
+                return Ok(None);
+            };
+            times.push(time);
+        }
+        let (counted, seconds) = (self.counted_since(before), start.elapsed().as_secs_f64());
+        Ok(Some([0, 1].map(|at| {
+            (counted[at] as f64 - self.idle[at] * seconds).max(0.0) / f64::from(READS)
+        })))
     }
 
     /// The latency of a read, if it succeeds.
@@ -189,6 +212,18 @@ impl Probe<'_> {
     fn counted_since(&self, before: Counters) -> Counters {
         let now = self.counters();
         [0, 1].map(|at| now[at].saturating_sub(before[at]))
+    }
+}
+
+/// The figure on which the two lowest series agree, because periodic work only adds to one. A figure below `noise` needs
+/// no confirmation.
+fn agreed(series: impl Iterator<Item = f64>, noise: f64) -> Option<f64> {
+    let mut series = Vec::from_iter(series);
+    series.sort_by(f64::total_cmp);
+    match series[..] {
+        [low, ..] if low < noise => Some(low),
+        [low, next, ..] if next - low <= noise.max(next * SERIES_ERROR_MAX) => Some(low.midpoint(next)),
+        _ => None,
     }
 }
 
@@ -257,5 +292,14 @@ mod tests {
             [0.0, 1.0].map(|trips| reliable_bytes(40.0, (500.0, 0.0), Some(trips))),
             [Some(0), None]
         );
+    }
+
+    #[test]
+    fn a_burst_in_one_series_is_not_attributed_to_the_reads() {
+        let bytes = |series: &[f64]| agreed(series.iter().copied(), BYTES_MIN);
+        assert_eq!(bytes(&[400.0]), None);
+        assert_eq!(bytes(&[400.0, 0.0]), Some(0.0));
+        assert_eq!(bytes(&[940.0, 1400.0, 960.0]), Some(950.0));
+        assert_eq!(bytes(&[200.0, 400.0, 600.0]), None);
     }
 }
