@@ -24,6 +24,8 @@ pub struct Mode<'a> {
     pub costs: &'a [ReadCost],
     pub(crate) isolations: &'a [Isolation],
     has_long_partition: bool,
+    /// Whether its driver sends all reads to the leader.
+    is_only_at_leader: bool,
     /// Whether the host was overloaded during its long partition, and under its random faults.
     is_partition_overloaded: bool,
     pub(super) is_overloaded: bool,
@@ -57,6 +59,7 @@ impl<'a> Mode<'a> {
                 .scenarios
                 .iter()
                 .any(|it| it.name == Scenario::LONG_PARTITION),
+            is_only_at_leader: cells.clone().any(|it| it.only_at_leader),
             costs: cells.find(|it| !it.costs.is_empty()).map_or(&[], |it| &it.costs),
             isolations: isolated.map_or(&[], |it| &it.isolations),
             is_partition_overloaded: isolated.is_some_and(|it| it.overloaded),
@@ -119,7 +122,9 @@ impl<'a> Mode<'a> {
     pub fn cost(&self) -> Option<[String; 3]> {
         let (first, last) = (self.costs.first()?, self.costs.last()?);
         let follower = match last.role {
-            Role::Leader => ReadCost::new(self.read_mode, Role::Follower).figures(),
+            Role::Leader if !self.is_only_at_leader => {
+                ReadCost::new(self.read_mode, Role::Follower).figures()
+            }
             _ => last.figures(),
         };
         let mut figures = first.figures();

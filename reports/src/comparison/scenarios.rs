@@ -151,6 +151,9 @@ pub struct Cell {
     /// Whether its run overloaded the host, so that its times are unreliable.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overloaded: bool,
+    /// Whether the driver sends all reads to the leader, so that there is nothing to measure at a follower.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_at_leader: bool,
 }
 
 impl Cell {
@@ -171,6 +174,7 @@ impl Cell {
             isolations: Vec::new(),
             costs: Vec::new(),
             overloaded: false,
+            only_at_leader: false,
         }
     }
 }

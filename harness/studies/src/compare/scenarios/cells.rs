@@ -67,6 +67,8 @@ pub(super) struct Finished<'a> {
     pub(super) history: &'a History,
     /// Whether the driver sends requests to other nodes than the client's own.
     pub(super) is_routed: bool,
+    /// Whether it sends all of them to the leader.
+    pub(super) connects_to_leader: bool,
     /// Whether the clients are a user's programs, which may contact any node without reporting it.
     pub(super) has_client_programs: bool,
     pub(super) events: &'a [NemesisEvent],
@@ -127,7 +129,7 @@ impl Finished<'_> {
         if inconclusive.is_none() {
             self.add_measurements(&mut cell, &ordered.history, id, info);
         }
-        cell.overloaded = self.results.overloaded;
+        (cell.overloaded, cell.only_at_leader) = (self.results.overloaded, self.connects_to_leader);
         let is_tested = self.is_tested(&cell, id, info);
         if refutation.is_none() && !is_violated {
             if let Some(reason) = inconclusive {
@@ -137,11 +139,18 @@ impl Finished<'_> {
                 };
             }
             if !is_tested {
-                unmet(self.scenario, info.trusts_clocks).clone_into(&mut cell.reason);
+                let is_missed = cell.isolations.is_empty();
+                let reason = match is_missed {
+                    true => unmet(self.scenario, info.trusts_clocks),
+                    false => {
+                        "all clients stayed at the isolated leader, so no write could make its reads stale"
+                    }
+                };
+                reason.clone_into(&mut cell.reason);
                 return Observation {
                     cell,
                     held: None,
-                    is_missed: true,
+                    is_missed,
                     is_unexcused: false,
                 };
             }
@@ -250,7 +259,8 @@ impl Finished<'_> {
                 None if self.results.failovers.is_none() => Role::Node,
                 None => Role::Follower,
             };
-            isolation::observe(&episode, mode, role, self.results.failovers > Some(0))
+            let has_successor = self.results.failovers > Some(0) && !self.connects_to_leader;
+            isolation::observe(&episode, mode, role, has_successor)
         };
         // The node that was not observed might have kept serving.
         let all: Option<Vec<Isolation>> = self.episodes(history).map(observe).collect();
@@ -269,7 +279,11 @@ impl Finished<'_> {
                     .is_some_and(|it| it.role == Role::Leader || !needs_leader)
                     && cell.costs.iter().all(|it| it.round_trips.is_some())
             }
-            Scenario::LongPartition => !cell.isolations.is_empty(),
+            Scenario::LongPartition => {
+                let has_writes = |it: Episode<'_>| it.written_ns(it.partition_ns().start).is_some();
+                !cell.isolations.is_empty()
+                    && (!self.connects_to_leader || self.episodes(self.history).all(has_writes))
+            }
             _ => !self.testing_reads(mode, info).is_empty(),
         }
     }

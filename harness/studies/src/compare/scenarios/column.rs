@@ -177,6 +177,7 @@ impl Column {
             results: &stored.results,
             history: &read.map_err(|error| Failure::host(error.to_string()))?.history,
             is_routed: driver.routes_requests(),
+            connects_to_leader: driver.connects_to_leader(),
             has_client_programs: driver.starts_programs(),
             events: &read_nemesis(&directory.nemesis())?,
             directory: &stored.directory,

@@ -42,6 +42,8 @@ pub(super) struct Script {
     pub(super) has_failover: bool,
     /// Whether the leader has clients.
     pub(super) has_leader: bool,
+    /// Whether no other node has clients.
+    pub(super) connects_to_leader: bool,
     /// How often to depose the leader. Whether it then serves a stale read depends on a race.
     pub(super) failovers: usize,
     /// How many writes the other nodes must acknowledge before a fault ends.
@@ -165,6 +167,7 @@ impl Scenario {
     fn targets(self, script: &Script) -> Vec<&str> {
         match self.needs_failover() {
             true => vec![LEADER; script.failovers],
+            false if script.connects_to_leader && self == Self::LongPartition => vec![LEADER],
             false if script.has_failover || script.has_leader && self == Self::LongPartition => {
                 vec![&script.replica, LEADER]
             }
@@ -226,5 +229,31 @@ impl Scenario {
             waits_for_load: true,
             ..Schedule::default()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_long_partition_isolates_only_nodes_that_have_clients() {
+        let script = |connects_to_leader| Script {
+            replica: "follower".to_owned(),
+            has_failover: true,
+            has_leader: true,
+            connects_to_leader,
+            failovers: 1,
+            acks: 1,
+            within_ms: 1,
+            gap_ms: 1,
+            restart_ms: 1,
+            partition_ms: 1,
+        };
+        assert_eq!(
+            Scenario::LongPartition.targets(&script(false)),
+            ["follower", LEADER]
+        );
+        assert_eq!(Scenario::LongPartition.targets(&script(true)), [LEADER]);
     }
 }

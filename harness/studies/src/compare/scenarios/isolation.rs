@@ -22,15 +22,15 @@ pub(super) fn observe(
     episode: &Episode<'_>,
     mode: ReadModeId,
     role: Role,
-    has_failover: bool,
+    has_successor: bool,
 ) -> Option<Isolation> {
     let partition = episode.partition_ns();
     let length_ns = episode.faults[0]
         .stop_ns
         .map(|_| partition.end.saturating_sub(partition.start))?;
     let steady_ns = partition.end - length_ns / 3;
-    // Without a successor, nobody can write while the leader is isolated.
-    if role != Role::Leader || has_failover {
+    // Without a successor that has clients, nobody can write while the leader is isolated.
+    if role != Role::Leader || has_successor {
         episode.written_ns(steady_ns)?;
     }
     let mut isolation = Isolation::new(role, millis(length_ns));

@@ -263,6 +263,9 @@ impl Subject<'_> {
             },
             has_failover,
             has_leader: properties.has_leader && !on_observers,
+            connects_to_leader: properties.driver.connects_to_leader()
+                && properties.has_leader
+                && !on_observers,
             failovers: if failover > Some(SLOW_FAILOVER) {
                 1
             } else {
