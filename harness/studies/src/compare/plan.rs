@@ -123,7 +123,8 @@ impl ComparisonOptions {
         let workload = catalog::workload(&self.workload)?;
         assign_modes(&mut entrants, &self.read_modes, workload)?;
         for entrant in &mut entrants {
-            keep_shown(entrant, workload, !self.read_modes.is_empty())?;
+            let are_named = !wanted_of(entrant.system, &self.read_modes).is_empty();
+            keep_shown(entrant, workload, are_named)?;
         }
         let shapes = self.shapes(&entrants)?;
         let name = match &self.name {
@@ -305,20 +306,23 @@ fn equalizing(entrant: &Entrant, entrants: &[Entrant]) -> Vec<String> {
     options.map(|option| (*option).to_owned()).collect()
 }
 
-/// Gives each entrant those read modes that are wanted and that it has; all where none is named.
+/// The entries of `--read-mode` that apply to a system: those that name no other.
+fn wanted_of<'a>(system: &dyn System, wanted: &'a [String]) -> Vec<&'a str> {
+    let name = |text: &'a String| match text.trim().split_once('/') {
+        Some((owner, name)) => (owner == system.name()).then_some(name),
+        None => Some(text.trim()),
+    };
+    wanted.iter().filter_map(name).collect()
+}
+
+/// Gives each entrant those read modes that are wanted and that it has; all if none is named for it.
 fn assign_modes(entrants: &mut [Entrant], wanted: &[String], workload: &Workload) -> Result<()> {
     for text in wanted {
         every_mode_is_known(entrants, text.trim())?;
     }
     for entrant in entrants {
-        let system = entrant.system.name();
-        let is_wanted = |mode: &&ReadModeInfo| {
-            wanted.is_empty()
-                || wanted.iter().any(|text| match text.trim().split_once('/') {
-                    Some((owner, name)) => owner == system && name == mode.name,
-                    None => text.trim() == mode.name,
-                })
-        };
+        let (system, wanted) = (entrant.system.name(), wanted_of(entrant.system, wanted));
+        let is_wanted = |mode: &&ReadModeInfo| wanted.is_empty() || wanted.contains(&mode.name);
         let mut modes: Vec<_> = entrant.system.read_modes().iter().filter(is_wanted).collect();
         if wanted.is_empty() {
             claims::keep_usable(entrant.system, &mut modes, workload);
@@ -573,6 +577,11 @@ mod tests {
         assert_eq!(
             modes("--systems raft,zab --nodes 3 --observers 0 --read-modes lease,zab/local"),
             ["raft lease", "zab local"]
+        );
+        let one_named = modes("--systems raft,zab --nodes 3 --observers 0 --read-modes raft/lease");
+        assert!(
+            one_named[0] == "raft lease" && one_named[1].contains(','),
+            "{one_named:?}"
         );
         assert_eq!(
             modes("--systems zab --nodes 3 --observers 1 --read-modes observer-local"),
