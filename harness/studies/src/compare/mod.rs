@@ -190,7 +190,7 @@ impl<'a> Field<'a> {
             start_ups: vec![Duration::ZERO; plan.entrants.len()],
             runs: Vec::new(),
             notes: Vec::new(),
-            assessments: Assessments::new(),
+            assessments: plan.assessments.clone(),
         }
     }
 

@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
-use splitbrain_nemesis::schedule::Intervals;
+use splitbrain_nemesis::schedule::{FaultKind, Intervals};
+use splitbrain_reports::assessment::Limit;
 use splitbrain_systems::{ReadModeInfo, System};
 
+use super::child_run::Assessments;
 use super::contestants::{Entrant, contestants};
 use super::options::ComparisonOptions;
 use super::scenarios::Scenario;
@@ -41,6 +43,8 @@ pub(super) struct Plan {
     pub(super) runs: Vec<PlannedRun>,
     /// Their runs are planned later, because they depend on the measured failover times.
     pub(super) scenarios: Vec<Scenario>,
+    /// By system, the limits that the plan causes.
+    pub(super) assessments: Assessments,
 }
 
 /// A shape of the cluster.
@@ -153,6 +157,12 @@ impl ComparisonOptions {
             ..self.clone()
         };
 
+        let mut assessments = Assessments::new();
+        for entrant in &mut entrants {
+            if let Some(limit) = paced.skip_inapplicable_modes(entrant, seed) {
+                assessments.entry(entrant.label()).or_default().limits.push(limit);
+            }
+        }
         let mut runs = Vec::new();
         for seed in seed..seed + u64::from(self.repeat) {
             for (shape, of_shape) in shapes.iter().enumerate() {
@@ -170,7 +180,44 @@ impl ComparisonOptions {
             entrants,
             shapes,
             runs,
+            assessments,
         })
+    }
+
+    /// Removes the default read modes whose assumptions the faults break, as `run` does.
+    fn skip_inapplicable_modes(&self, entrant: &mut Entrant, seed: u64) -> Option<Limit> {
+        let system = entrant.system;
+        let trusts_nodes =
+            |mode: &ReadModeInfo| system.properties().modes_that_trust_nodes.contains(&mode.name);
+        let has_assumptions = entrant
+            .modes
+            .iter()
+            .any(|mode| mode.trusts_clocks || trusts_nodes(mode));
+        if !has_assumptions || !wanted_of(system, &self.read_modes).is_empty() {
+            return None;
+        }
+        let shape = Shape {
+            voters: self.nodes[0],
+            observers: 0,
+        };
+        // This resolves the faults, and prints what is skipped. The planned runs report any error.
+        let faults = config::configure(self.run_options(entrant, &[], shape, seed))
+            .ok()?
+            .nemesis;
+        let skews_clocks = config::voids_trust_in_clocks(system, &faults, &[]);
+        let has_traitors = faults.contains(&FaultKind::Traitor);
+        let mut skipped = Vec::new();
+        entrant.modes.retain(|mode| {
+            let is_skipped = skews_clocks && mode.trusts_clocks || has_traitors && trusts_nodes(mode);
+            skipped.extend(is_skipped.then_some(mode.name));
+            !is_skipped
+        });
+        let detail = format!(
+            "reads by {} are untested, because the faults break their assumptions",
+            skipped.join(", ")
+        );
+        let advice = "to test them, select other faults".to_owned();
+        (!skipped.is_empty()).then(|| Limit::of_configuration("read-modes", detail, Some(advice)))
     }
 
     /// Every size with every number of observers.
@@ -628,5 +675,20 @@ mod tests {
         let mut is_bundled: Vec<bool> = is_bundled.collect();
         is_bundled.sort_unstable();
         assert_eq!(is_bundled, [false, true]);
+    }
+
+    #[test]
+    fn a_default_read_mode_is_skipped_if_the_faults_break_its_assumption() {
+        let skipping = plan("raft --nodes 3 --nemesis clock").unwrap();
+        assert!(
+            skipping.runs[0]
+                .test
+                .read_modes
+                .iter()
+                .all(|mode| mode.name != "lease")
+        );
+        assert!(skipping.assessments["raft"].limits[0].detail.contains("lease"));
+        assert!(plan("raft --nodes 3").unwrap().assessments.is_empty());
+        assert!(plan("raft --nodes 3 --nemesis clock --read-mode lease").is_err());
     }
 }
