@@ -313,7 +313,13 @@ impl<'a> Field<'a> {
         } = self;
         notes.extend(pacing::note(plan, failovers_ms));
         let (mut settings, mut details, mut of_shared_faults) = (Vec::new(), Vec::new(), Vec::new());
+        let smallest = plan.shapes.iter().map(|shape| shape.voters).min();
         for (shape, of_shape) in plan.shapes.iter().zip(&pools) {
+            let of_size: &[Column] = if Some(shape.voters) == smallest {
+                &columns
+            } else {
+                &[]
+            };
             let mut setting = Setting {
                 voters: u64::from(shape.voters),
                 observers: u64::from(shape.observers),
@@ -324,7 +330,7 @@ impl<'a> Field<'a> {
                 if !columns.is_empty() {
                     of_shared_faults.extend(pool.rows(&[])?);
                 }
-                let (rows, mut of_rows): (Vec<_>, Vec<_>) = pool.rows(&columns)?.into_iter().unzip();
+                let (rows, mut of_rows): (Vec<_>, Vec<_>) = pool.rows(of_size)?.into_iter().unzip();
                 let modes = entrant.modes_in(shape.observers);
                 for (row, details) in rows.iter().zip(&mut of_rows) {
                     details.trusts_clocks = modes
