@@ -32,6 +32,13 @@ impl Scenario {
     /// The name of the scenario that only measures the cost of reads. It is no column of the matrix.
     pub const READ_COST: &str = "read-cost";
 
+    /// Why the long partition has no measurement.
+    pub const NO_ISOLATIONS: &str = "late in the partition, the other nodes acknowledged no write, or the isolated node received \
+                                     too few reads; for more reads, raise --rate";
+    /// Why the round trips of a read are unknown.
+    pub const NO_ROUND_TRIPS: &str = "a read failed, the leader changed, or the latency did not grow by a whole number of \
+                                      delays, as when reads wait for a timer or a CPU; try an idle host";
+
     /// A scenario without runs.
     #[must_use]
     pub fn new(name: &str, title: &str, description: &str, cells: Vec<Cell>) -> Self {
@@ -70,51 +77,55 @@ impl DetailedComparison {
             .iter()
             .flat_map(|scenario| scenario.cells.iter().map(move |cell| (scenario, cell)));
         cells.filter_map(|(scenario, cell)| {
-            let is_unmeasured = match scenario.name.as_str() {
-                Scenario::LONG_PARTITION => cell.isolations.is_empty(),
-                Scenario::READ_COST => {
-                    cell.costs.is_empty() || cell.costs.iter().any(|it| it.round_trips.is_none())
-                }
-                _ => false,
+            let unmeasured = match scenario.name.as_str() {
+                Scenario::LONG_PARTITION => cell.isolations.is_empty().then_some(Scenario::NO_ISOLATIONS),
+                Scenario::READ_COST => (cell.costs.is_empty()
+                    || cell.costs.iter().any(|it| it.round_trips.is_none()))
+                .then_some(Scenario::NO_ROUND_TRIPS),
+                _ => None,
             };
             let reason = match cell.outcome {
                 Outcome::NotTested => Some(cell.reason.as_str()),
-                _ => is_unmeasured.then_some("the measurement is incomplete"),
+                _ => unmeasured,
             };
             Some((scenario, cell, reason?))
         })
     }
 
-    /// What was not tested and why, one sentence for each system and reason.
+    /// What was not tested and why, one sentence for each system, reason and set of read modes.
     #[must_use]
     pub fn untested(&self) -> Vec<String> {
-        // By system and reason: the read modes and the scenarios.
-        let mut groups: Vec<(_, [Vec<String>; 2])> = Vec::new();
-        for (scenario, cell, reason) in self.gaps() {
-            let key = (cell.contestant.as_str(), reason);
-            let position = groups
-                .iter()
-                .position(|(known, _)| *known == key)
-                .unwrap_or_else(|| {
-                    groups.push((key, Default::default()));
-                    groups.len() - 1
-                });
-            let items = [cell.read_mode.clone(), scenario.title.to_lowercase()];
-            for (known, item) in groups[position].1.iter_mut().zip(items) {
-                if !known.contains(&item) {
-                    known.push(item);
-                }
-            }
-        }
-        let sentence = |((contestant, reason), [modes, titles]): ((&str, &str), [Vec<String>; 2])| {
-            format!(
-                "{contestant} ({}) in {}: {reason}.",
-                modes.join(", "),
-                list(&titles)
+        let of_cells = self.gaps().map(|(scenario, cell, reason)| {
+            (
+                (cell.contestant.as_str(), reason, scenario.title.as_str()),
+                cell.read_mode.clone(),
             )
-        };
-        groups.into_iter().map(sentence).collect()
+        });
+        // Scenarios share a sentence only if it names the same read modes.
+        let of_scenarios = grouped(of_cells)
+            .into_iter()
+            .map(|((contestant, reason, title), modes)| {
+                ((contestant, reason, modes.join(", ")), title.to_lowercase())
+            });
+        grouped(of_scenarios)
+            .into_iter()
+            .map(|((contestant, reason, modes), titles)| {
+                format!("{contestant} ({modes}) in {}: {reason}.", list(&titles))
+            })
+            .collect()
     }
+}
+
+/// The values of each key, in the order of first appearance.
+fn grouped<K: PartialEq>(pairs: impl Iterator<Item = (K, String)>) -> Vec<(K, Vec<String>)> {
+    let mut groups: Vec<(K, Vec<String>)> = Vec::new();
+    for (key, value) in pairs {
+        match groups.iter_mut().find(|(known, _)| *known == key) {
+            Some((_, values)) => values.push(value),
+            None => groups.push((key, vec![value])),
+        }
+    }
+    groups
 }
 
 /// The result of one read mode in one scenario.

@@ -348,6 +348,18 @@ fn a_scenario_that_did_not_run_is_shown_with_its_reason_as_text() {
     assert!(!page.contains("<script>alert") && !page.contains("<img"));
 }
 
+#[test]
+fn only_untested_cells_are_named_as_untested() {
+    let scenario = |title: &str, mode: &str| {
+        Scenario::new(title, title, "", vec![Cell::not_tested("raft", mode, "no read")])
+    };
+    let scenarios = vec![scenario("A", "log"), scenario("B", "lease"), scenario("C", "log")];
+    assert_eq!(
+        DetailedComparison::new(comparison(), scenarios, Vec::new()).untested(),
+        ["raft (log) in a and c: no read.", "raft (lease) in b: no read."]
+    );
+}
+
 /// What is said at the top, without markup.
 fn said(comparison: &Comparison) -> Vec<String> {
     sentences(&comparison_page(comparison))

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use splitbrain_checker::history::{Action, History, Op, Outcome, ReadModeId};
+use splitbrain_reports::comparison;
 use splitbrain_reports::results::FaultRecord;
 use splitbrain_reports::results::NemesisEvent;
 
@@ -173,10 +174,8 @@ pub(super) fn unmet(scenario: Scenario, trusts_clocks: bool) -> &'static str {
         }
         Scenario::PausedLeader => "no read that followed a new write was waiting when the leader resumed",
         Scenario::Restart => "no read reached the restarted node while it was behind",
-        Scenario::LongPartition => {
-            "reads at the isolated node or writes at the others ended before the partition did"
-        }
-        Scenario::ReadCost => "its reads failed, the leader changed, or the host was overloaded",
+        Scenario::LongPartition => comparison::Scenario::NO_ISOLATIONS,
+        Scenario::ReadCost => comparison::Scenario::NO_ROUND_TRIPS,
     }
 }
 
