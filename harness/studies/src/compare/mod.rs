@@ -307,10 +307,15 @@ impl<'a> Field<'a> {
             pools,
             runs,
             mut notes,
-            failovers_ms,
+            mut failovers_ms,
             assessments,
             ..
         } = self;
+        for (entrant, times_ms) in failovers_ms.iter_mut().enumerate() {
+            if pools.iter().any(|of_shape| of_shape[entrant].overloaded > 0) {
+                times_ms.clear();
+            }
+        }
         notes.extend(pacing::note(plan, failovers_ms));
         let (mut settings, mut details, mut of_shared_faults) = (Vec::new(), Vec::new(), Vec::new());
         let smallest = plan.shapes.iter().map(|shape| shape.voters).min();

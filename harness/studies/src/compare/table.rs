@@ -98,7 +98,7 @@ fn details(comparison: &DetailedComparison, width: usize) -> String {
 }
 
 /// What the tables show, in a few lines.
-fn conclusion(comparison: &Comparison, width: usize) -> String {
+fn conclusion(comparison: &DetailedComparison, width: usize) -> String {
     let rows = || comparison.settings.iter().flat_map(|setting| &setting.rows);
     let modes = |title: &str, has: &dyn Fn(&Row) -> bool| {
         let names: BTreeSet<String> = rows()
@@ -114,7 +114,17 @@ fn conclusion(comparison: &Comparison, width: usize) -> String {
     if comparison.tells_staleness() {
         lines.push(modes("Stale reads", &|row| row.staleness.stale_reads > 0));
     }
-    let available = comparison.contestants.iter().filter_map(|contestant| {
+    let is_overloaded = |label: &str| {
+        comparison.settings.iter().any(|setting| {
+            let mut rows = setting.rows.iter();
+            rows.any(|row| row.contestant == label && comparison.details(setting, row).overloaded)
+        })
+    };
+    let reliable = comparison
+        .contestants
+        .iter()
+        .filter(|it| !is_overloaded(&it.label));
+    let available = reliable.filter_map(|contestant| {
         let updates = comparison.settings.iter().flat_map(|setting| &setting.updates);
         let mut slots = Slots::default();
         for updates in updates.filter(|updates| updates.contestant == contestant.label) {
@@ -182,8 +192,11 @@ fn cells(row: &Row, clients_moved: bool, tells_staleness: bool) -> Vec<String> {
     let mut cells = vec![name, row.claim.clone()];
     if tells_staleness {
         cells.extend([
-            (row.strongest_model.as_deref())
-                .map_or_else(|| "none".to_owned(), |model| model_held(model, clients_moved)),
+            match (&row.strongest_model, row.verdict) {
+                (Some(model), _) => model_held(model, clients_moved),
+                (None, ClaimVerdict::Invalid) => "none".to_owned(),
+                (None, _) => "unknown".to_owned(),
+            },
             format!("{:.0}", row.staleness.stale_per_million),
             millis(row.staleness.ms_behind_max),
         ]);
@@ -284,7 +297,7 @@ fn millis(ms: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::comparison::{Contestant, Run};
+    use splitbrain_reports::comparison::{Contestant, RowDetails, Run};
     use splitbrain_reports::results::{ClaimVerdict, RunVerdict, StalenessFigures};
 
     use super::*;
@@ -475,5 +488,25 @@ quorum: –, without: –
         assert_eq!(found, ["–", "0%", "<1%", "99%", "100%", "few"]);
         let few = of_slots(Slots { served: 2, total: 2 });
         assert_eq!(few, "not enough data (2 slots)");
+    }
+
+    #[test]
+    fn unknown_and_unreliable_figures_are_not_stated() {
+        let mut base = comparison();
+        base.settings[0].rows[0].strongest_model = None;
+        assert_eq!(cells(&base.settings[0].rows[0], true, true)[2], "unknown");
+        base.settings[0].updates[0].availability.with_quorum = Slots {
+            served: 50,
+            total: 50,
+        };
+        for is_overloaded in [false, true] {
+            let mut details = RowDetails::default();
+            details.overloaded = is_overloaded;
+            let comparison = DetailedComparison::new(base.clone(), Vec::new(), vec![details]);
+            assert_eq!(
+                conclusion(&comparison, 200).contains("availability"),
+                !is_overloaded
+            );
+        }
     }
 }
