@@ -317,6 +317,7 @@ impl<'a> Field<'a> {
             }
         }
         notes.extend(pacing::note(plan, failovers_ms));
+        notes.extend(pacing::changed_timeouts(plan));
         let (mut settings, mut details, mut of_shared_faults) = (Vec::new(), Vec::new(), Vec::new());
         let smallest = plan.shapes.iter().map(|shape| shape.voters).min();
         for (shape, of_shape) in plan.shapes.iter().zip(&pools) {

@@ -5,6 +5,7 @@ use std::fs;
 use splitbrain_nemesis::schedule::ScheduledFault;
 
 use super::child_run::ChildRun;
+use super::contestants::Entrant;
 use super::plan::{Plan, PlannedRun};
 use crate::calibrate;
 use crate::executor::Batches;
@@ -100,21 +101,26 @@ pub(super) fn note(plan: &Plan, mut times_ms: Vec<Vec<f64>>) -> Option<String> {
             Some(format!("{} {:.1} s", entrant.label(), ms / 1e3))
         });
     let medians: Vec<String> = medians.collect();
-    let is_equalized = |run: &&PlannedRun| !run.test.options.is_empty();
-    let equalized = plan
-        .runs
-        .iter()
-        .find(is_equalized)
-        .map_or_else(String::new, |run| {
-            format!(
-                " The timeouts of {} are set to match Raft's.",
-                plan.entrants[run.entrant].label()
-            )
-        });
     (medians.len() > 1).then(|| {
         format!(
-            "Failover time, during which the majority side is unavailable: {}.{equalized}",
+            "Failover time, during which the majority side is unavailable: {}.",
             medians.join(", ")
         )
     })
+}
+
+/// A note for each system whose timeouts were changed for the comparison.
+pub(super) fn changed_timeouts(plan: &Plan) -> Vec<String> {
+    let note = |(index, entrant): (usize, &Entrant)| {
+        let options = entrant.system.properties().comparison_options;
+        let run = plan.runs.iter().find(|run| run.entrant == index)?;
+        (!options.is_empty() && !run.test.options.is_empty()).then(|| {
+            format!(
+                "For comparable failover times, {} runs with {}.",
+                entrant.label(),
+                options.join(", ")
+            )
+        })
+    };
+    plan.entrants.iter().enumerate().filter_map(note).collect()
 }
