@@ -18,6 +18,17 @@ use crate::test_file::Test;
 /// By system, what its runs observed.
 pub(super) type Assessments = BTreeMap<String, Assessment>;
 
+/// The advice for a limit that a setting causes names an option that only `run` has.
+pub(super) fn correct_advice(assessments: &mut Assessments) {
+    let limits = assessments.values_mut().flat_map(|it| &mut it.limits);
+    for advice in limits
+        .filter(|it| it.name == "setting")
+        .flat_map(|it| &mut it.advice)
+    {
+        advice.push_str(" to `splitbrain run`; `compare` uses the defaults of the system file");
+    }
+}
+
 /// A finished run.
 #[derive(Debug)]
 pub(super) struct ChildRun {

@@ -308,9 +308,10 @@ impl<'a> Field<'a> {
             runs,
             mut notes,
             mut failovers_ms,
-            assessments,
+            mut assessments,
             ..
         } = self;
+        child_run::correct_advice(&mut assessments);
         for (entrant, times_ms) in failovers_ms.iter_mut().enumerate() {
             if pools.iter().any(|of_shape| of_shape[entrant].overloaded > 0) {
                 times_ms.clear();

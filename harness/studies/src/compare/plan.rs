@@ -389,7 +389,10 @@ fn assign_modes(entrants: &mut [Entrant], wanted: &[String], workload: &Workload
 /// Leaves an entrant those of its read modes of whose claims the workload shows anything.
 fn keep_shown(entrant: &mut Entrant, workload: &Workload, were_asked_for: bool) -> Result<()> {
     let system = entrant.system;
-    catalog::workload_of(system, Some(workload.name))?;
+    catalog::workload_of(system, Some(workload.name)).map_err(|failure| match failure {
+        Failure::Usage(text) => Failure::Usage(format!("{text}; select another with --workload")),
+        other => other,
+    })?;
     let judged = claims::judged(system, workload, &entrant.modes, were_asked_for, None)?;
     entrant
         .modes
