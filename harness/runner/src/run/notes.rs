@@ -134,7 +134,7 @@ pub(super) fn notes(
             .any(|it| it.syncs.is_none() && it.round_trips.is_some())
     {
         notes.push(
-            "the syncs of a read are unknown, because no node ever synced its data directory".to_owned(),
+            "the syncs of a read are unknown, because no node ever synced its data directory, or the measurements disagreed".to_owned(),
         );
     }
     if test.read_cost.is_some() && after.read_costs.is_empty() {
