@@ -27,9 +27,13 @@ pub(super) fn settle_all(calls: &mut [Call]) -> Result<(), (u64, CallError)> {
     let (mut is_any_filled, mut unknown) = (false, None);
     for call in calls.iter_mut() {
         let event = call.events.1.unwrap_or(call.events.0);
+        // The `add` of a counter may return the new total, and adds 1 if it has no amount.
+        if &*call.f == "add" && !has_sets {
+            continue;
+        }
         let was_open = written(call).any(|value| *value == Datum::Nil);
         settle(call).map_err(|error| (event, error))?;
-        // The `add` of a counter may return the new total instead.
+
         if has_sets
             && is_set_update(&call.f)
             && let Some(answer) = result(call).filter(|answer| answer.as_name().is_none())
@@ -80,9 +84,9 @@ pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
         }
         // Some clients answer whether the compare succeeded.
         "cas" if *answer == Datum::Bool(false) => call.outcome = Outcome::Fail,
-        // A row count other than 1, or a value that it neither expected nor wrote.
+        // A row count. Another number may be a version.
         "cas"
-            if answer.as_int().is_some_and(|number| number != 1)
+            if answer.as_int() == Some(0)
                 && call
                     .argument
                     .as_sequence()
@@ -134,7 +138,8 @@ fn result(call: &Call) -> Option<&Datum> {
 
 /// Whether the value of an indeterminate completion may describe its error.
 fn may_be_error(value: &Datum) -> bool {
-    value.as_name().is_some() || matches!(value, Datum::Map(_) | Datum::Bool(_))
+    let first = value.as_sequence().and_then(<[Datum]>::first);
+    first.unwrap_or(value).as_name().is_some() || matches!(value, Datum::Map(_) | Datum::Bool(_))
 }
 
 /// Fills in what an indeterminate update wrote. The reads of a transaction remain unknown.

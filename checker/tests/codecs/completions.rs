@@ -382,7 +382,7 @@ fn an_addition_is_filled_in_and_only_a_counter_may_return_another_number() {
         ("nil", "4", "#{4}", true),
         ("nil", "4", "#{}", false),
         ("4", "false", "#{4}", true),
-        ("nil", "4", "4", true),
+        ("nil", "4", "1", true),
         ("nil", "true", "1", true),
         ("4", "9", "4", true),
     ] {
@@ -445,7 +445,7 @@ fn a_result_that_denies_the_effect_is_rejected() {
         ("acquire", "nil", "false", "true"),
         ("enqueue", "4", "false", "true"),
         ("write", "4", "false", "true"),
-        ("cas", "[4 5]", "0", "1"),
+        ("cas", "[4 5]", "0", "17"),
     ] {
         let error = read(&ops(&[(f, asked, denied)]), Format::JepsenEdn).unwrap_err();
         assert!(error.contains("no effect as `:fail`"), "{error}");
