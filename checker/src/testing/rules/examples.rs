@@ -536,6 +536,9 @@ fn every_client_must_complete_a_final_read_after_the_updates() {
             assert_eq!(verdict(model, &[&added, &text]), expected, "{model}: {reads:?}");
         }
         assert_eq!(verdict(model, &[&final_read(0, "ok", empty), &added]), "unknown");
+        let retried = [(1, "ok"), (1, "info"), (7, "ok"), (2, "info")];
+        let retried = String::from_iter(retried.map(|(process, outcome)| final_read(process, outcome, all)));
+        assert_eq!(verdict(model, &[&added, &retried]), "unknown");
     }
 }
 

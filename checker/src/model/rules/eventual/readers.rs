@@ -49,7 +49,11 @@ impl Readers {
     pub(super) fn check(&self, findings: &mut Findings) -> bool {
         let (mut failures, mut retries, mut excused) = (Vec::new(), Vec::new(), 0);
         for ((process, _), reader) in &self.readers {
-            failures.extend(reader.failed_ns.map(|end_ns| (end_ns, process)));
+            failures.extend(
+                reader
+                    .failed_ns
+                    .map(|end_ns| (end_ns, process, reader.has_succeeded || reader.is_new)),
+            );
             retries.extend(reader.is_new.then_some(reader.start_ns));
             // A client that has succeeded may read again, and give up.
             excused += usize::from(reader.has_succeeded && reader.failed_ns.is_some());
@@ -57,9 +61,10 @@ impl Readers {
         failures.sort_unstable();
         retries.sort_unstable();
         let mut retries = retries.into_iter();
-        failures.retain(|(end_ns, _)| !retries.any(|start_ns| *end_ns < start_ns));
-        let abandoned = failures.get(excused);
-        if let Some((_, process)) = abandoned {
+        failures.retain(|(end_ns, ..)| !retries.any(|start_ns| *end_ns < start_ns));
+        let never_read = failures.iter().find(|(.., may_have_read)| !may_have_read);
+        let abandoned = never_read.or(failures.get(excused));
+        if let Some((_, process, _)) = abandoned {
             findings.doubt(|| {
                 format!(
                     "process {process}'s final read did not succeed, so the final state of its replica is unknown; \
