@@ -17,13 +17,25 @@ use crate::history::Outcome;
 /// # Errors
 /// If a drain is indeterminate, so that its elements are unknown, or its result is not a collection.
 pub fn expand_drains(calls: &mut Calls) -> Result<(), BadCall> {
+    expand(calls, true)
+}
+
+/// As [`expand_drains`], but all dequeues of a drain are concurrent. The witnesses of earlier releases refer to these calls.
+///
+/// # Errors
+/// As [`expand_drains`].
+pub fn expand_drains_unordered(calls: &mut Calls) -> Result<(), BadCall> {
+    expand(calls, false)
+}
+
+fn expand(calls: &mut Calls, is_ordered: bool) -> Result<(), BadCall> {
     let is_drain = |call: &Call| &*call.f == "drain";
     if !calls.calls.iter().any(is_drain) {
         return Ok(());
     }
     let drains = ordered_drains(&calls.calls).into_iter();
     let isolated: Vec<usize> = drains
-        .filter_map(|(at, is_isolated)| is_isolated.then_some(at))
+        .filter_map(|(at, is_isolated)| (is_ordered && is_isolated).then_some(at))
         .collect();
     lengthen(calls, &isolated);
     // The last call to complete on each queue. Failed calls have no effect.
@@ -79,8 +91,10 @@ pub fn expand_drains(calls: &mut Calls) -> Result<(), BadCall> {
             }
         }
     }
-    // A call on another queue may have begun during a drain.
-    expanded.sort_by_key(|call| call.invoked_ns);
+    if is_ordered {
+        // A call on another queue may have begun during a drain.
+        expanded.sort_by_key(|call| call.invoked_ns);
+    }
     calls.calls = expanded;
     Ok(())
 }

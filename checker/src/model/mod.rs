@@ -89,7 +89,7 @@ mod why;
 
 pub use built_in::{BuiltIn, UnknownModel, check_calls, decide_calls};
 pub use check::{ModelVerdict, Stuck, check_model};
-pub use drain::expand_drains;
+pub use drain::{expand_drains, expand_drains_unordered};
 pub use lower::BadCall;
 pub use renumbered::check_registers;
 pub use report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration};

@@ -14,7 +14,7 @@ use splitbrain_checker::certificate::{
 use splitbrain_checker::codec::{Content, Format, Imported, edn_value};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::History;
-use splitbrain_checker::model::BuiltIn;
+use splitbrain_checker::model::{BuiltIn, expand_drains_unordered};
 use splitbrain_isolation::Level;
 use splitbrain_reports::results::ClaimVerdict;
 
@@ -208,8 +208,30 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
     agree("level", asked.map(named), named(consistency)).map_err(&refused)?;
     let initial = initial(&witness, model, args).map_err(&refused)?;
     let mut read = history_file::import(file, Some(format), None)?;
+    let unordered = with_unordered_drains(&read);
     calls::begin(&mut read, initial.as_ref(), file)?;
     let mut warnings: Vec<String> = read.warnings.iter().map(ToString::to_string).collect();
+    if let (Kept::Linearizability(witness), Some(mut unordered)) = (&kept, unordered)
+        && hold_against(&read, witness, model, file)?.is_err()
+    {
+        calls::begin(&mut unordered, initial.as_ref(), file)?;
+        read = unordered;
+        warnings.push(
+            "the witness was verified without the order within each drain, as in earlier releases".to_owned(),
+        );
+    }
+
+    /// A history as earlier releases checked it, if it has drains.
+    fn with_unordered_drains(read: &Imported) -> Option<Imported> {
+        let has_drains =
+            matches!(&read.content, Content::Calls(it) if it.calls.iter().any(|call| &*call.f == "drain"));
+        let mut read = has_drains.then(|| read.clone())?;
+        let Content::Calls(calls) = &mut read.content else {
+            return None;
+        };
+        expand_drains_unordered(calls).ok()?;
+        Some(read)
+    }
     warnings.extend(other_model(&read, model, args));
     if let (Some(initial), None) = (&initial, args.by.initial()) {
         warnings.push(format!(

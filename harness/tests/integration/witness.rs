@@ -428,3 +428,24 @@ fn a_history_whose_register_began_with_a_value_is_judged_and_verified_by_it() {
     let queue = output(&["check", "--initial=0", "--model=queue", good.to_str().unwrap()]);
     assert_ends(&queue, 2, &["has no configurable initial value"]);
 }
+
+#[test]
+fn a_released_witness_may_reorder_a_drain() {
+    let directory = tempfile::tempdir().unwrap();
+    let text = "\
+{:process 0 :type :invoke :f :enqueue :value 1}
+{:process 0 :type :ok :f :enqueue :value 1}
+{:process 0 :type :invoke :f :enqueue :value 2}
+{:process 0 :type :ok :f :enqueue :value 2}
+{:process 0 :type :invoke :f :drain}
+{:process 0 :type :ok :f :drain :value [2 1]}
+";
+    let history = save(&directory, "queue.edn", text);
+    let witness = r#"{"splitbrain":"witness","version":1,"history_sha256":"e0a9b0ec3d048b020082d93c80e69257e1bbcfcf0cbdf6541569d9428f807515","format":"jepsen-edn","model":"queue","read_mode":null,"certificate":{"verdict":"valid","linearizations":[{"object":null,"order":[0,1,3,2,4]}]}}"#;
+    let witness = save(&directory, "witness.json", witness);
+    assert_ends(
+        &check(&["--verify"], &witness, &history),
+        0,
+        &["as in earlier releases"],
+    );
+}
