@@ -21,7 +21,7 @@ const PROGRAM_ERRORS: [i32; 5] = [
     libc::SIGTRAP,
 ];
 /// Phrases that name an injected error.
-const DISK_ERRORS: [&str; 9] = [
+const DISK_ERRORS: [&str; 8] = [
     "no space",
     "enospc",
     "disk full",
@@ -29,7 +29,6 @@ const DISK_ERRORS: [&str; 9] = [
     "input/output error",
     "i/o error",
     "io error",
-    "eio",
     "bus error",
 ];
 
@@ -97,14 +96,17 @@ fn is_deliberate(status: ExitStatus, lines: &[String], are_partial: bool) -> boo
     let names_error = |line: &String| {
         let line = line.to_ascii_lowercase();
         DISK_ERRORS.iter().any(|phrase| line.contains(phrase))
+            || line
+                .split(|c: char| !c.is_alphanumeric())
+                .any(|word| word == "eio")
     };
     let has_aborted = status.code() == Some(SIGNAL_BASE + libc::SIGABRT)
         || status.code() == Some(GO_PANIC) && lines.iter().any(is_panic);
     let has_reason = match has_aborted {
         true => lines.iter().any(names_error),
-        false => !lines.is_empty(),
+        false => !lines.is_empty() || are_partial,
     };
-    is_clean(status) && !has_runtime_error(lines) && (has_reason || are_partial)
+    is_clean(status) && !has_runtime_error(lines) && has_reason
 }
 
 #[cfg(test)]
@@ -136,5 +138,7 @@ mod tests {
             assert_eq!(is_deliberate(status, &lines, false), expected, "{code}: {output}");
         }
         assert!(is_deliberate(ExitStatus::from_raw(1 << 8), &[], true));
+        let panic = ["panic: unreachable in writeIO".to_owned()];
+        assert!(!is_deliberate(ExitStatus::from_raw(GO_PANIC << 8), &panic, true));
     }
 }
