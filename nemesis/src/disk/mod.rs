@@ -354,11 +354,6 @@ impl Disk {
         self.state().refused
     }
 
-    /// The number of the node's successful writes.
-    pub(crate) fn writes(&self) -> u64 {
-        self.state().writes
-    }
-
     /// Whether a file is corrupted.
     pub(crate) fn is_corrupted(&self) -> bool {
         self.state().corrupted

@@ -29,8 +29,6 @@ pub(super) struct State {
     pub(super) logs: Option<LogMark>,
     /// The number of healed faults that still excuse an exit.
     pub(super) grace_periods: u32,
-    /// The number of the node's successful writes.
-    pub(super) writes: u64,
     pub(super) sync_delay: Option<Duration>,
     /// Whether syncs are blocked.
     pub(super) stalled: bool,
@@ -76,7 +74,6 @@ impl State {
             refused: 0,
             logs: None,
             grace_periods: 0,
-            writes: 0,
             sync_delay: None,
             stalled: false,
             corrupted: false,
@@ -136,11 +133,7 @@ impl State {
         self.is_open(handle)?;
         let grows = at.saturating_add(bytes.len() as u64) > self.image.get(ino)?.len();
         self.admit(by, if grows { Doing::Growing } else { Doing::Using })?;
-        self.image.write(ino, at, bytes)?;
-        if !self.image.get(ino)?.is_probe {
-            self.writes += 1;
-        }
-        Ok(())
+        self.image.write(ino, at, bytes)
     }
 
     fn resize(&mut self, by: &Request, ino: Ino, len: u64) -> Result<(), Errno> {

@@ -42,20 +42,17 @@ struct Recovering {
     _excuse: GracePeriod,
 }
 
-/// The totals of a node: the updates that it acknowledged, and its writes to its disk.
+/// The totals of a node: the updates that it acknowledged, and its syncs.
 #[derive(Clone, Copy)]
 struct Progress {
     updates: u64,
-    writes: u64,
+    syncs: u64,
 }
 
 impl Progress {
-    /// Writes count only at a node that serves no updates, such as a replica, because a read-only server still logs.
+    /// A replica acknowledges no updates, but syncs them. Writes do not count, because a read-only server still logs.
     fn exceeds(self, baseline: Self) -> bool {
-        match self.updates {
-            0 => self.writes > baseline.writes,
-            updates => updates > baseline.updates,
-        }
+        self.updates > baseline.updates || self.syncs > baseline.syncs
     }
 }
 
@@ -116,6 +113,11 @@ impl Refusing {
     /// Advances the grace period of a process. Returns whether it is over.
     fn watch(&mut self, arena: Arena<'_>, process: &mut Recovering) -> Result<bool, FaultError> {
         let node = process.node;
+        // The node can neither make progress nor restart while the next fault rejects its requests.
+        if disk(arena, node)?.refusal().is_some() {
+            (process.since, process.baseline) = (Instant::now(), None);
+            return Ok(false);
+        }
         match arena.nodes.state(node)? {
             NodeState::Running { pid } if pid == process.pid => {}
             NodeState::Paused { pid } if pid == process.pid => process.since = Instant::now(),
@@ -129,7 +131,7 @@ impl Refusing {
         }
         let now = Progress {
             updates: arena.network.events().updates(node),
-            writes: disk(arena, node)?.writes(),
+            syncs: disk(arena, node)?.syncs(),
         };
         // If the conductor was late, there is no baseline yet, and the period is extended.
         let Some(baseline) = process.baseline else {
