@@ -56,6 +56,27 @@ impl State {
     }
 }
 
+impl State {
+    /// A node that this fault has restarted no longer needs a restart after an earlier disk error.
+    fn forget_survivors(&mut self, id: u32) {
+        use FaultKind::{Kill, Power, Terminate, TornWrite, Upgrade};
+        let restarts = |fault: &&FaultRecord| {
+            matches!(
+                fault.kind.parse(),
+                Ok(Kill | Power | Terminate | TornWrite | Upgrade)
+            )
+        };
+        let Some(fault) = self.faults.get(&id).filter(restarts) else {
+            return;
+        };
+        for (_, effects) in &mut self.effects {
+            effects
+                .surviving_nodes
+                .retain(|node| !fault.nodes.contains(&node.to_string()));
+        }
+    }
+}
+
 impl NemesisLog {
     /// Creates the file.
     ///
@@ -138,6 +159,7 @@ impl NemesisLog {
                 let effects = events.take_effects(id);
                 let has_effects = effects != Effects::default();
                 self.state().active.remove(&id);
+                self.state().forget_survivors(id);
                 let kind = self.state().faults.get(&id).map(|fault| fault.kind.clone());
                 let entry = kind.filter(|_| has_effects).map(|kind| (kind, effects.clone()));
                 self.state().effects.extend(entry);
