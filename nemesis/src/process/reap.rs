@@ -75,7 +75,9 @@ impl NodeProcess {
     ) -> ProcessError {
         let mut last_lines = self.logs_before.last_lines(&self.logs);
         let had_no_memory = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty());
-        if had_no_memory && !last_lines.iter().any(|line| names_want_of_memory(line)) {
+        // A failed allocation may be handled, and does not explain a later segmentation fault.
+        let is_deliberate = status.signal().is_none_or(|it| it == Signal::SIGABRT as i32);
+        if had_no_memory && is_deliberate && !last_lines.iter().any(|line| names_want_of_memory(line)) {
             let mut lines = self.logs_at_denial.lines().into_iter();
             if let Some(line) = lines.rfind(|line| names_want_of_memory(line)) {
                 last_lines.insert(0, line);
