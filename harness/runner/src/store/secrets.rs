@@ -20,7 +20,8 @@ pub(crate) fn erase(run: &RunFolder) -> io::Result<()> {
     if secrets.is_empty() {
         return Ok(());
     }
-    system_files::mask_stored(run)?;
+    // If the store is full, the logs can still be overwritten in place.
+    let masked = system_files::mask_stored(run);
     for entry in fs::read_dir(run.path())? {
         let path = entry?.path();
         if path.is_dir() || path.extension().is_some_and(|extension| extension == "log") {
@@ -31,7 +32,7 @@ pub(crate) fn erase(run: &RunFolder) -> io::Result<()> {
     for line in fs::read_to_string(run.nemesis())?.lines() {
         faults += &(redacted(serde_json::from_str(line)?, false).to_string() + "\n");
     }
-    fs::write(run.nemesis(), faults)
+    fs::write(run.nemesis(), faults).and(masked)
 }
 
 /// The results without secrets. They quote commands and logs.
