@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splitbrain_nemesis::facility::Facility;
-use splitbrain_nemesis::schedule::{FaultKind, Intervals, Mixture, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{
+    FaultKind, FaultVariant, Intervals, Mixture, Schedule, ScheduledFault, UpgradeVariant,
+};
 use splitbrain_systems::System;
 
 use super::actions::name_actions;
@@ -143,6 +145,9 @@ pub fn drawn(test: &Test) -> Result<Schedule> {
     Ok(generate(test, &TimeScale::of(test)?, time_limit)?.schedule)
 }
 
+/// How far the default time limit grows for a round trip of upgrades.
+const ROUND_TRIP_MAX_MS: u64 = 600_000;
+
 /// A generated schedule.
 #[derive(Clone, Debug)]
 pub struct Generated {
@@ -166,7 +171,7 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
         (None, None) => scale.stretch(),
     };
     let unstretched = |ms: u64| (ms as f64 / factor) as u64;
-    let limit_ms = match time_limit {
+    let mut limit_ms = match time_limit {
         Some(limit) => unstretched(limit.as_millis()),
         None => unstretched(TIME_LIMIT_DEFAULT.as_millis()).max(UNSTRETCHED_MIN_MS),
     };
@@ -184,15 +189,33 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
         variants: test.fault_variants.clone(),
     };
     let (seed, nodes) = (mix_seed(test.seed, "nemesis"), targets(test.system()?, test));
-    let schedule = Schedule::generate_mixed(
-        seed,
-        &test.nemesis,
-        limit_ms - added_ms,
-        &intervals,
-        nodes,
-        &mixture,
-    );
-    let mut schedule = schedule.map_err(contradiction)?;
+    let within = |limit_ms: u64| {
+        Schedule::generate_mixed(
+            seed,
+            &test.nemesis,
+            limit_ms - added_ms,
+            &intervals,
+            nodes,
+            &mixture,
+        )
+        .map_err(contradiction)
+    };
+    let mut schedule = within(limit_ms)?;
+    // A round trip upgrades and downgrades each node.
+    let round_trip = FaultVariant::Upgrade(UpgradeVariant::RoundTrip);
+    let is_extended = time_limit.is_none() && test.fault_variants.contains(&round_trip);
+    while is_extended
+        && limit_ms < ROUND_TRIP_MAX_MS
+        && schedule
+            .events
+            .iter()
+            .filter(|it| it.variant == round_trip)
+            .count()
+            < 2 * nodes
+    {
+        limit_ms += limit_ms / 4;
+        schedule = within(limit_ms)?;
+    }
     name_actions(&mut schedule, test.system()?)?;
     if test.timing == Timing::Targeted {
         schedule.target(seed, nodes);
@@ -320,6 +343,20 @@ mod tests {
                 assert_eq!(drawn(&test).unwrap(), test.schedule);
             }
         }
+    }
+
+    #[test]
+    fn the_default_time_limit_allows_a_round_trip() {
+        let test = test(
+            "--system etcd --nodes 5 --nemesis upgrade:round-trip --upgrade-to binary=/bin/sh --failover-time 3s",
+        );
+        let last = test.schedule.events.last().unwrap();
+        let upgrades = test
+            .schedule
+            .events
+            .iter()
+            .filter(|it| it.variant.kind() == FaultKind::Upgrade);
+        assert!(upgrades.count() >= 10 && last.stop_ms < test.time_limit.as_millis());
     }
 
     #[test]
