@@ -543,6 +543,43 @@ fn every_client_must_complete_a_final_read_after_the_updates() {
 }
 
 #[test]
+fn an_unmarked_read_after_the_last_update_must_succeed() {
+    let (added, read) = (ok(0, "add", "4"), |process| {
+        op(process, "read", "nil", "ok", "[4]")
+    });
+    let failed = info(1, "read", "nil");
+    let set = |ops: &[&str]| verdict(BuiltIn::Set, ops);
+    assert_eq!(set(&[&added, &read(0), &failed]), "unknown");
+    assert_eq!(set(&[&added, &read(0), &failed, &read(11)]), "valid");
+    assert_eq!(set(&[&failed, &added, &read(0)]), "valid");
+}
+
+#[test]
+fn a_final_read_is_retried_only_by_a_read_of_its_key() {
+    let of_key = |key: &str, ops: &str| ops.replace(":f ", &format!(":key {key} :f "));
+    let complete = ok(0, "add", "4") + &final_read(0, "ok", "[4]");
+    let before = of_key("7", &complete) + &of_key("8", &(complete + &final_read(1, "info", "nil")));
+    let retry = |key| {
+        verdict(
+            BuiltIn::Set,
+            &[&before, &of_key(key, &final_read(11, "ok", "[4]"))],
+        )
+    };
+    assert_eq!(["7", "8"].map(retry), ["unknown", "valid"]);
+}
+
+#[test]
+fn a_final_read_before_the_last_update_has_a_warning() {
+    let before = final_read(1, "ok", "[]") + &ok(0, "add", "4");
+    let warnings = |process| {
+        report(BuiltIn::Set, &[&before, &final_read(process, "ok", "[4]")])
+            .warnings
+            .len()
+    };
+    assert_eq!([0, 1].map(warnings), [1, 0]);
+}
+
+#[test]
 fn an_indeterminate_dequeue_accounts_for_one_element() {
     let (sent, timeout) = (ok(0, "enqueue", "1") + &ok(0, "enqueue", "2"), |process| {
         info(process, "dequeue", "nil")

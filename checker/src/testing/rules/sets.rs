@@ -154,6 +154,10 @@ fn assert_verdict(report: &RuleReport, is_impossible: bool, marks: &Marks, lacks
                 && reads.iter().any(|read| read.1 != reads[0].1)
                 && about.calls.iter().any(|call| call.outcome == Outcome::Info)
         }
+        (RuleVerdict::Unknown(why), false, false) if why.contains("did not succeed") => (about.calls.iter())
+            .any(|call| {
+                &*call.f == "read" && call.outcome != Outcome::Ok && last_update_ns < Some(call.invoked_ns)
+            }),
         (RuleVerdict::Invalid(_), true, _) => true,
         (RuleVerdict::Invalid(_), false, true) => lacks.contains(&true),
         (RuleVerdict::Unknown(_), false, true) => is_early && !lacks.contains(&true),

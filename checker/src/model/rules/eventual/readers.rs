@@ -2,13 +2,19 @@
 
 use rustc_hash::FxHashMap;
 
+use super::interval;
 use crate::call::{Call, Datum, Marks, Process};
 use crate::history::Outcome;
 use crate::model::rules::Findings;
 
+const EARLY_READ: &str = "a process's last final read began before the last update was acknowledged, so the final state of \
+    its replica was not checked";
+
 /// The final reads of one process on one object.
 struct Reader {
+    /// The starts of the first and of the last one.
     start_ns: u64,
+    last_start_ns: u64,
     /// Whether the process made no other calls before, so that it may be the retry of a client with a new number.
     is_new: bool,
     has_succeeded: bool,
@@ -17,29 +23,47 @@ struct Reader {
 }
 
 #[derive(Default)]
+struct Object {
+    readers: FxHashMap<Process, Reader>,
+    /// The latest end of an acknowledged update, and the latest start of any update.
+    acknowledged_ns: Option<u64>,
+    begun_ns: Option<u64>,
+}
+
+#[derive(Default)]
 pub(super) struct Readers {
-    /// Whether the first call of each process was a final read.
-    is_new: FxHashMap<Process, bool>,
-    readers: FxHashMap<(Process, Option<Datum>), Reader>,
+    /// The start of each process's first call, if that may be a final read.
+    first_read_ns: FxHashMap<Process, Option<u64>>,
+    objects: FxHashMap<Option<Datum>, Object>,
 }
 
 impl Readers {
-    /// Takes the calls in invocation order.
+    /// Takes the calls in invocation order. If no read is marked, those after the last update count as final.
     pub(super) fn note(&mut self, marks: &Marks, call: &Call, is_read: bool) {
-        if !marks.has_finals() {
-            return;
+        let (start_ns, end_ns) = interval(call);
+        let may_be_final = is_read && (!marks.has_finals() || marks.is_final(call));
+        let first_read_ns = self.first_read_ns.entry(call.process.clone());
+        let first_read_ns = *first_read_ns.or_insert(may_be_final.then_some(start_ns));
+        let object = self.objects.entry(call.key.clone()).or_default();
+        if !is_read && call.outcome != Outcome::Fail {
+            object.acknowledged_ns = object.acknowledged_ns.max(end_ns);
+            object.begun_ns = Some(start_ns);
+            if !marks.has_finals() {
+                object.readers.clear();
+            }
         }
-        let is_final = is_read && marks.is_final(call);
-        let is_new = *self.is_new.entry(call.process.clone()).or_insert(is_final);
-        if is_final {
-            let reader = self.readers.entry((call.process.clone(), call.key.clone()));
-            let reader = reader.or_insert(Reader {
-                start_ns: call.invoked_ns,
-                is_new,
+        let last_update_ns = object.acknowledged_ns.max(object.begun_ns);
+        let is_final = |start_ns: u64| marks.has_finals() || last_update_ns < Some(start_ns);
+        if may_be_final && is_final(start_ns) {
+            let reader = object.readers.entry(call.process.clone()).or_insert(Reader {
+                start_ns,
+                last_start_ns: start_ns,
+                is_new: first_read_ns.is_some_and(is_final),
                 has_succeeded: false,
                 failed_ns: None,
             });
             let is_ok = call.outcome == Outcome::Ok;
+            reader.last_start_ns = start_ns;
             reader.has_succeeded |= is_ok;
             reader.failed_ns = (!is_ok).then(|| call.completed_ns.unwrap_or(u64::MAX));
         }
@@ -47,8 +71,33 @@ impl Readers {
 
     /// Makes the verdict unknown unless every client may have completed a final read. Returns whether they may.
     pub(super) fn check(&self, findings: &mut Findings) -> bool {
+        // Only a warning, because the client may have read again as another process.
+        if self.objects.values().any(Object::has_early_reader) {
+            findings.warn(EARLY_READ);
+        }
+        let abandoned = self.objects.values().filter_map(Object::abandoned).min();
+        if let Some(process) = abandoned {
+            findings.doubt(|| {
+                format!(
+                    "process {process}'s final read did not succeed, so the final state of its replica is unknown; \
+                     repeat each final read until it succeeds"
+                )
+            });
+        }
+        abandoned.is_none()
+    }
+}
+
+impl Object {
+    fn has_early_reader(&self) -> bool {
+        (self.readers.values())
+            .any(|reader| reader.failed_ns.is_none() && Some(reader.last_start_ns) <= self.acknowledged_ns)
+    }
+
+    /// A process whose final read failed, and that no new process can have retried.
+    fn abandoned(&self) -> Option<&Process> {
         let (mut failures, mut retries, mut excused) = (Vec::new(), Vec::new(), 0);
-        for ((process, _), reader) in &self.readers {
+        for (process, reader) in &self.readers {
             failures.extend(
                 reader
                     .failed_ns
@@ -63,15 +112,8 @@ impl Readers {
         let mut retries = retries.into_iter();
         failures.retain(|(end_ns, ..)| !retries.any(|start_ns| *end_ns < start_ns));
         let never_read = failures.iter().find(|(.., may_have_read)| !may_have_read);
-        let abandoned = never_read.or(failures.get(excused));
-        if let Some((_, process, _)) = abandoned {
-            findings.doubt(|| {
-                format!(
-                    "process {process}'s final read did not succeed, so the final state of its replica is unknown; \
-                     repeat each final read until it succeeds"
-                )
-            });
-        }
-        abandoned.is_none()
+        never_read
+            .or(failures.get(excused))
+            .map(|(_, process, _)| *process)
     }
 }
