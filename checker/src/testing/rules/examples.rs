@@ -514,6 +514,19 @@ fn an_indeterminate_update_that_was_read_must_remain() {
 }
 
 #[test]
+fn only_decrements_explain_a_lower_final_count() {
+    let added = info(9, "add", "7") + &ok(0, "add", "-2");
+    let after = |(first, last)| {
+        let read = op(1, "read", "nil", "ok", first);
+        verdict(BuiltIn::Counter, &[&added, &read, &final_read(1, "ok", last)])
+    };
+    assert_eq!(
+        [("5", "-2"), ("7", "5"), ("0", "-2")].map(after),
+        ["unknown", "valid", "valid"]
+    );
+}
+
+#[test]
 fn every_client_must_complete_a_final_read_after_the_updates() {
     for (model, empty, all) in [(BuiltIn::Set, "[]", "[4]"), (BuiltIn::Counter, "0", "4")] {
         let added =

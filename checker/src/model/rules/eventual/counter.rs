@@ -175,14 +175,15 @@ impl Counter {
     /// Checks that the last read of each process agrees with the other reads.
     fn check_convergence(&self, findings: &mut Findings) {
         let settled = || self.finals.settled.iter().map(|index| &self.finals.reads[*index]);
-        let high = match self.low {
-            // Without decrements, no later read may return less than an earlier one.
-            0 => self.greatest.clone(),
-            _ => settled()
-                .max_by_key(|read| read.value)
-                .map(|read| (read.process.clone(), read.value)),
+        let Some(low) = settled().min_by_key(|read| read.value) else {
+            return;
         };
-        if let Some((low, (process, high))) = settled().min_by_key(|read| read.value).zip(high)
+        // An earlier read may lack any decrement, so only a greater difference shows a missing increment.
+        let earlier = (self.greatest.as_ref())
+            .filter(|(_, high)| i128::from(low.value) < i128::from(*high) + self.low)
+            .map(|(process, high)| (process, *high));
+        let last = settled().max_by_key(|read| read.value);
+        if let Some((process, high)) = earlier.or(last.map(|read| (&read.process, read.value)))
             && low.value < high
         {
             findings.doubt(|| {
