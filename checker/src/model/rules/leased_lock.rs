@@ -3,7 +3,7 @@
 //! locking", 2016). Each acquisition returns a greater token than all earlier ones. No lock is granted before the
 //! previous lease has expired or been released, which is checked if `acquire` is invoked with the lease in
 //! milliseconds. No update is lost: each holder increments the register, so no two write the same value, and no
-//! read returns less than an earlier write.
+//! read returns less than an earlier write or read.
 //!
 //! The first pass finds the least token and value that each part of the history mentions. The second pass can then drop
 //! the tokens and values that no later call mentions, so its memory does not grow with a correct history.
@@ -64,6 +64,9 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     locks.list.iter_mut().for_each(|(_, lock)| lock.floors.finish());
     calls.each(|at, call| {
         let lock = locks.entry(&call.key);
+        if &*call.f == "write" && may_have_happened(call) {
+            lock.greatest_write = lock.greatest_write.max(call.argument.as_int().or(Some(i64::MAX)));
+        }
         entries -= lock.entries();
         if let Some(op) = op(at, call, lock.last.get(&call.process).map(|(_, token)| *token))? {
             lock.note(calls, (at, call), &op, &mut findings);
@@ -73,6 +76,16 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     })?;
     for (key, lock) in &mut locks.list {
         lock.check_holders(calls, key.as_ref(), None, &mut findings);
+        // The least value may be the initial one.
+        if let Some((least, value)) = lock.read_range
+            && Some(least).max(lock.greatest_write) < Some(value)
+        {
+            findings.doubt(|| {
+                format!(
+                    "a read returned {value}, which no op wrote; record every write of the guarded register"
+                )
+            });
+        }
     }
     Ok(findings.report(locks.list.len()))
 }
@@ -120,6 +133,9 @@ struct Lock {
     ops: usize,
     tokens: Growing,
     values: Growing,
+    /// The least and the greatest value that was read, and the greatest that may have been written.
+    read_range: Option<(i64, i64)>,
+    greatest_write: Option<i64>,
     /// By token and position, the start and the end of each acquisition, and the earliest time at which its lease can expire.
     grants: BTreeMap<(i64, u32), (u64, u64, u64)>,
     /// By token and position, the start and the end of each release, and whether it returned `false`.
@@ -190,16 +206,20 @@ impl Lock {
     }
 
     fn read(&mut self, calls: &impl Source, at: u32, call: &Call, value: i64, findings: &mut Findings) {
-        // Without an end, it sets no bound for later calls.
-        let mut read = Given::to(at, call, value);
-        read.end_ns = u64::MAX;
-        if let Some((write, written)) = self.values.note(&read).filter(|(_, written)| *written > value) {
+        let (least, greatest) = self.read_range.unwrap_or((value, value));
+        self.read_range = Some((least.min(value), greatest.max(value)));
+        let read = Given::to(at, call, value);
+        if let Some((before, old)) = self.values.note(&read).filter(|(_, old)| *old > value) {
             findings.found("lost-update", || {
-                let (reader, writer) = (calls.who(at), calls.who(write));
-                let reason = format!(
-                    "{reader} read {value} after {writer} had written {written}, so an update is lost"
-                );
-                Example::new([write, at], reason).on(call.key.as_ref())
+                let (reader, other) = (calls.who(at), calls.who(before));
+                let verb = if &*calls.call(before).f == "read" {
+                    "read"
+                } else {
+                    "written"
+                };
+                let reason =
+                    format!("{reader} read {value} after {other} had {verb} {old}, so an update is lost");
+                Example::new([before, at], reason).on(call.key.as_ref())
             });
         }
     }

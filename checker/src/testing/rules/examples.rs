@@ -477,6 +477,21 @@ fn a_guarded_register_does_not_return_less_than_was_written() {
 }
 
 #[test]
+fn a_guarded_register_keeps_what_was_read() {
+    let after = |(first, second)| {
+        let read = |value| op(1, "read", "nil", "ok", value);
+        verdict(
+            BuiltIn::LeasedLock,
+            &[&info(5, "write", "3"), &read(first), &read(second)],
+        )
+    };
+    assert_eq!(
+        [("3", "2"), ("2", "3"), ("2", "9"), ("9", "9")].map(after),
+        ["lost-update", "valid", "unknown", "valid"]
+    );
+}
+
+#[test]
 fn the_last_reads_must_agree_about_an_indeterminate_update() {
     for (model, without, with) in [(BuiltIn::Set, "#{1}", "#{1 2}"), (BuiltIn::Counter, "1", "3")] {
         let added = ok(0, "add", "1") + &info(9, "add", "2");

@@ -27,7 +27,7 @@ fn goes_back(calls: &Calls, given: &[(u32, i64)]) -> bool {
 }
 
 /// Whether two writes or two acquisitions of a lock had the same answer, the tokens went back, or a read
-/// missed a write.
+/// returned less than an earlier write or read.
 fn is_no_lock(calls: &Calls, lock: &Datum) -> bool {
     let of = |f: &str| -> Vec<(u32, i64)> {
         let answers = answers(calls, f).into_iter();
@@ -42,7 +42,8 @@ fn is_no_lock(calls: &Calls, lock: &Datum) -> bool {
     let tokens = of("acquire");
     let is_stale = |(read, seen): &(u32, i64)| {
         let is_earlier = |write: u32| is_before(&calls.calls[write as usize], &calls.calls[*read as usize]);
-        of("write")
+        [of("write"), of("read")]
+            .concat()
             .iter()
             .any(|(write, value)| is_earlier(*write) && value > seen)
     };
