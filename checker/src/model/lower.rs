@@ -208,6 +208,17 @@ pub(super) fn wrong_value(call: &Call, expected: &str, found: &Datum) -> String 
     )
 }
 
+/// Rejects an update that completed with `false`, in a model that would count it as applied.
+pub(super) fn reject_false(call: &Call) -> Result<(), String> {
+    match answer(call) {
+        Some(Datum::Bool(false)) => Err(format!(
+            "`{}` completed with false; record an op that had no effect as `:fail`",
+            short(&call.f)
+        )),
+        _ => Ok(()),
+    }
+}
+
 /// The two elements of a pair.
 pub(super) fn pair<'a>(
     call: &Call,

@@ -1,12 +1,12 @@
 //! What an op completes with: filled in, or refused where it contradicts the invocation.
 
-use splitbrain_checker::call::{Calls, Datum};
+use splitbrain_checker::call::{Calls, Datum, Marks};
 use splitbrain_checker::certificate::{NoCertificate, certify};
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
-use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
+use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls, check_rule};
 
 use super::{calls, read};
 
@@ -473,4 +473,19 @@ fn an_unchecked_result_of_an_increment_has_a_note() {
             .len()
     };
     assert_eq!((notes("2"), notes("nil"), notes("7")), (0, 0, 1));
+}
+
+#[test]
+fn an_update_that_returns_false_does_not_count_as_applied() {
+    for (result, is_rejected) in [("false", true), ("true", false)] {
+        let options = Options::default();
+        let counter = calls(&ops(&[("decrement", "3", result)]), Format::JepsenEdn);
+        assert_eq!(
+            check_calls(&counter, BuiltIn::Counter, &options).is_err(),
+            is_rejected
+        );
+        let rows = calls(&ops(&[("insert", "[7 [4 nil]]", result)]), Format::JepsenEdn);
+        let checked = check_rule(&rows, &Marks::default(), "adya-g2".parse().unwrap(), &options);
+        assert_eq!(checked.is_err(), is_rejected);
+    }
 }

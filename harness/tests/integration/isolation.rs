@@ -330,3 +330,17 @@ fn the_limit_that_kept_a_level_from_being_decided_is_named() {
         assert!(line["reason"].as_str().unwrap().starts_with(expected), "{line}");
     }
 }
+
+#[test]
+fn a_transfer_that_returns_false_is_rejected() {
+    for (result, code) in [("false", 2), ("true", 0)] {
+        let text = format!(
+            "{{:process 0 :type :invoke :f :transfer :value {{:from 0 :to 1 :amount 2}}}}
+{{:process 0 :type :ok :f :transfer :value {result}}}
+{{:process 0 :type :invoke :f :read}}
+{{:process 0 :type :ok :f :read :value {{0 3 1 7}}}}
+"
+        );
+        assert_eq!(check(&["--consistency", "serializable"], &text).0, Some(code));
+    }
+}

@@ -88,6 +88,11 @@ fn amounts(call: &Call) -> Result<Option<Balances>, String> {
                 "isolation levels can be checked for only one bank at a time; omit --consistency".to_owned(),
             );
         }
+        ("transfer", Some(Datum::Bool(false))) => {
+            return Err(
+                "`transfer` completed with false; record an op that had no effect as `:fail`".to_owned(),
+            );
+        }
         ("transfer", _) => (
             moved(&call.argument),
             "a transfer must be {:from account, :to account, :amount integer}",

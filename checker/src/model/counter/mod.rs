@@ -2,7 +2,9 @@
 
 mod beam;
 
-use super::lower::{BadCall, Named, Object, Part, answer, int, may_have_happened, no_such, objects};
+use super::lower::{
+    BadCall, Named, Object, Part, answer, int, may_have_happened, no_such, objects, reject_false,
+};
 use super::why::Case;
 use super::{Model, Shortcut, TimedOp};
 use crate::budget::{Budget, Spent};
@@ -175,9 +177,12 @@ pub(super) fn keyed_op(call: &Call, is_keyed: bool) -> Result<Option<(Option<Dat
 }
 
 fn op(call: &Call) -> Result<Option<Op>, String> {
-    let by = |default: i64| match &call.argument {
-        Datum::Nil => Ok(default),
-        value => int(call, value).map(|n| n.wrapping_mul(default)),
+    let by = |default: i64| {
+        reject_false(call)?;
+        match &call.argument {
+            Datum::Nil => Ok(default),
+            value => int(call, value).map(|n| n.wrapping_mul(default)),
+        }
     };
     Ok(match &*call.f {
         "read" => match answer(call) {

@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 use super::{Example, Findings, RuleReport, Stop, Whole};
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
-use crate::model::lower::{BadCall, no_such, wrong_value};
+use crate::model::lower::{BadCall, no_such, reject_false, wrong_value};
 use crate::model::why::{deed, value};
 
 /// The memory per key.
@@ -29,6 +29,7 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
         if call.outcome != Outcome::Ok {
             continue;
         }
+        reject_false(call).map_err(|why| BadCall::of(at, call, why))?;
         findings.count("inserted", 1);
         let one = *first.entry(key).or_insert(at);
         if one != at {
