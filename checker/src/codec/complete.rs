@@ -24,11 +24,12 @@ pub(super) fn settle_all(calls: &mut [Call]) -> Result<(), (u64, CallError)> {
         matches!(&*call.f, "read" | "read-all") && result(call).is_some_and(|all| all.elements().is_some())
     };
     let has_sets = calls.iter().any(|call| is_set_update(&call.f)) && calls.iter().any(is_set_read);
+    let has_members = calls.iter().any(|call| matches!(&*call.f, "contains" | "remove"));
     let (mut is_any_filled, mut unknown) = (false, None);
     for call in calls.iter_mut() {
         let event = call.events.1.unwrap_or(call.events.0);
         // The `add` of a counter may return the new total, and adds 1 if it has no amount.
-        if &*call.f == "add" && !has_sets {
+        if &*call.f == "add" && !has_sets && !has_members {
             continue;
         }
         let was_open = written(call).any(|value| *value == Datum::Nil);

@@ -465,6 +465,18 @@ fn a_result_that_denies_the_effect_is_rejected() {
 }
 
 #[test]
+fn an_addition_is_filled_in_without_a_read_of_the_whole_set() {
+    for (asked, completed, found, expected) in [
+        ("nil", "4", "true", true),
+        ("nil", "4", "false", false),
+        ("4", "1", "true", true),
+    ] {
+        let text = ops(&[("add", asked, completed), ("contains", "4", found)]);
+        assert_eq!(holds(&calls(&text, Format::JepsenEdn)), expected, "{text}");
+    }
+}
+
+#[test]
 fn an_unchecked_result_of_an_increment_has_a_note() {
     let notes = |result| {
         read(&ops(&[("increment", "2", result)]), Format::JepsenEdn)
