@@ -119,10 +119,13 @@ pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
     Ok(())
 }
 
-/// Whether an update of a counter returned a number other than its amount, which the model ignores.
-pub(super) fn returns_count(call: &Call) -> bool {
-    matches!(&*call.f, "add" | "inc" | "increment" | "dec" | "decrement")
-        && result(call).is_some_and(|count| count.as_int().is_some() && *count != call.argument)
+/// Whether an update returned a count, or whether it changed a set. The models ignore both.
+pub(super) fn has_unchecked_result(call: &Call) -> bool {
+    match result(call).filter(|result| **result != call.argument) {
+        Some(Datum::Int(_)) => matches!(&*call.f, "add" | "inc" | "increment" | "dec" | "decrement"),
+        Some(Datum::Bool(_)) => matches!(&*call.f, "add" | "remove"),
+        _ => false,
+    }
 }
 
 fn is_write(f: &str) -> bool {

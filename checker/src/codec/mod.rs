@@ -417,8 +417,8 @@ impl Collector {
             versions = keys::split(&mut calls).map_err(misplaced)?;
             complete::settle_all(&mut calls.calls).map_err(misplaced)?;
         }
-        if !self.is_verbatim && calls.calls.iter().any(complete::returns_count) {
-            notes.push("the numbers that its updates returned are not checked; only reads are".to_owned());
+        if !self.is_verbatim && calls.calls.iter().any(complete::has_unchecked_result) {
+            notes.push("the results of its updates are not checked; only reads are".to_owned());
         }
         if !self.is_verbatim
             && ordered_drains(&calls.calls)

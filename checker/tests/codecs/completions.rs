@@ -501,3 +501,14 @@ fn an_update_that_returns_false_does_not_count_as_applied() {
         assert_eq!(checked.is_err(), is_rejected);
     }
 }
+
+#[test]
+fn an_unchecked_result_of_a_set_update_has_a_note() {
+    let notes = |result| {
+        read(&ops(&[("remove", "2", result)]), Format::JepsenEdn)
+            .unwrap()
+            .notes
+            .len()
+    };
+    assert_eq!(["2", "true"].map(notes), [0, 1]);
+}
