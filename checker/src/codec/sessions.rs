@@ -142,7 +142,9 @@ fn plume(text: &str) -> Result<Calls, Failed> {
         .get(counts.partition_point(|count| first(*count).is_some()))
         .ok_or((1, Problem::Empty))?;
     let why = match read_plume(line.as_bytes()) {
-        Some(_) => "its transaction has already ended; keep the lines of each transaction together",
+        Some(_) => {
+            "its transaction has already ended; keep the lines of each transaction together, and make its ID unique across sessions"
+        }
         None => {
             "expected r(key,value,session,transaction) or w(key,value,session,transaction), with integers"
         }

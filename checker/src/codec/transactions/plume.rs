@@ -79,8 +79,8 @@ struct Reader {
     txns: Transactions,
     /// The transaction IDs in the file.
     names: Numbers,
-    /// The ID of the current transaction.
-    last: Option<i64>,
+    /// The session and the ID of the current transaction.
+    last: Option<(i64, i64)>,
 }
 
 impl Reader {
@@ -90,7 +90,7 @@ impl Reader {
                 return Some(());
             }
             self.begin(line.session, Outcome::Fail);
-        } else if self.last != Some(line.txn) {
+        } else if self.last != Some((line.session, line.txn)) {
             let known = self.names.all().len();
             self.names.of(line.txn);
             if self.names.all().len() == known {
@@ -98,7 +98,7 @@ impl Reader {
             }
             self.begin(line.session, Outcome::Ok);
         }
-        self.last = Some(line.txn);
+        self.last = Some((line.session, line.txn));
         let key = self.txns.key(line.key);
         self.txns.micro_ops.push(MicroOp {
             value: line.value,
@@ -166,6 +166,7 @@ mod tests {
             "r(1,2,3)\n",
             "r(1,2,3,x)\n",
             "w(1,1,0,1)\nw(1,2,0,2)\nw(2,1,0,1)\n",
+            "w(1,1,0,4)\nw(2,1,1,4)\n",
             "{:process 0}",
         ] {
             assert!(read_plume(other.as_bytes()).is_none(), "{other}");
