@@ -54,9 +54,7 @@ pub(super) fn read(input: &mut dyn Read, format: Format) -> Result<Imported, Fai
         .trim_start_matches('\u{feff}');
     let calls = match format {
         Format::Plume => plume(text)?,
-        _ if text.contains('{') && text.trim_start().starts_with(['{', '[']) => {
-            calls(from_initial(dbcop_json(text)?))
-        }
+        _ if is_json(text) => calls(from_initial(dbcop_json(text)?)),
         _ => calls(from_initial(dbcop_text(text)?)),
     };
     imported(format, calls)
@@ -173,6 +171,12 @@ fn field<'a>(map: &'a Datum, name: &str) -> Option<&'a Datum> {
         .iter()
         .find(|(key, _)| key.as_name() == Some(name))
         .map(|(_, value)| value)
+}
+
+/// Whether a dbcop history is JSON. The text format begins with a bracket too, and may have a brace in a comment.
+fn is_json(text: &str) -> bool {
+    text.trim_start_matches(|c: char| c.is_whitespace() || "[],".contains(c))
+        .starts_with('{')
 }
 
 fn dbcop_json(text: &str) -> Result<Vec<Txn>, Failed> {

@@ -103,6 +103,7 @@ fn the_formats_of_sessions_are_detected_and_give_the_same_transactions() {
     for (read, format) in [
         (read("w(7,5,0,0)\r\n\r\nr(7, 5, 1, 1)\r\n"), Format::Plume),
         (read(json), Format::Dbcop),
+        (read("[7:=5] // {7: 5}\n---\n[7==5]\n"), Format::Dbcop),
         (read("// two sessions\n[7:=5]\n---\n[7==5]\n"), Format::Dbcop),
         (
             read_cobra(&[log(b'W', &[5, 7, 9]), log(b'R', &[1, 5, 7, 9])]).expect("they are logs"),
