@@ -405,7 +405,7 @@ impl Collector {
             .extend(overtaken.map(|line| Warning::Overtaken { line }));
         let mut notes = Vec::new();
         if self.builder.has_no_invocations() {
-            let note = "the history has no invocations: all ops are treated as concurrent";
+            let note = "the history has no invocations: only ops of the same process are ordered";
             notes.push(note.to_owned());
         }
         let mut calls = std::mem::take(&mut self.builder).finish();

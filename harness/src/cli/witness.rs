@@ -211,6 +211,8 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
     let unordered = with_unordered_drains(&read);
     calls::begin(&mut read, initial.as_ref(), file)?;
     let mut warnings: Vec<String> = read.warnings.iter().map(ToString::to_string).collect();
+    // An order that a linearization ignores. A proof of a violation holds without it.
+    let unproven = calls::needs_session_order(&read, model).then_some("within each process");
     if let (Kept::Linearizability(witness), Some(mut unordered)) = (&kept, unordered)
         && hold_against(&read, witness, model, file)?.is_err()
     {
@@ -246,7 +248,13 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
             of_level.hold_against(&read, *level, &args.by).map_err(&refused)?
         }
         Kept::Linearizability(witness) => match hold_against(&read, witness, model, file)? {
-            Ok(()) => accepted(&witness.certificate),
+            Ok(()) => match (&witness.certificate, unproven) {
+                (Certificate::Valid { .. }, Some(order)) => (
+                    ClaimVerdict::Unknown,
+                    format!("the witness does not prove the order {order}; write a new one with --witness"),
+                ),
+                (certificate, _) => accepted(certificate),
+            },
             Err(undecided) if undecided.is_undecided() => (ClaimVerdict::Unknown, undecided.to_string()),
             Err(refusal) => return Err(refused(refusal.to_string())),
         },

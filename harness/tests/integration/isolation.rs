@@ -344,3 +344,15 @@ fn a_transfer_that_returns_false_is_rejected() {
         assert_eq!(check(&["--consistency", "serializable"], &text).0, Some(code));
     }
 }
+
+#[test]
+fn transactions_without_invocations_keep_the_order_of_their_process() {
+    for (reader, code) in [(3, 1), (4, 0)] {
+        let edn = format!(
+            "{{:process 3 :type :ok :value [[:w :k 8]]}}\n{{:process {reader} :type :ok :value [[:r :k nil]]}}\n"
+        );
+        assert_eq!(check(&[], &edn).0, Some(code));
+        let plume = format!("w(5,8,3,0)\nr(5,0,{reader},1)\n");
+        assert_eq!(check(&["--consistency", "linearizable"], &plume).0, Some(code));
+    }
+}

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use splitbrain_checker::call::{Calls, Datum};
+use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, DataModel, History, Op, Parsed, VersionScope};
@@ -208,6 +208,9 @@ fn by_built_in(
         }
         Err(bad) => return Err(bad_call(read, file, &bad)),
     };
+    if matches!(report.verdict, CallVerdict::Valid(_)) && needs_session_order(read, model) {
+        return isolation::judge(read, calls, file, model, Level::STRICT, options);
+    }
     let mut judged = of_calls(calls, model, &report.verdict, report.objects);
     if let (CallVerdict::Unknown(_), Some(strict)) = (&report.verdict, &strict) {
         judged = strict.broken(calls).unwrap_or(judged);
@@ -233,6 +236,19 @@ fn by_built_in(
     }
     tell_beginning(&mut judged, calls, model, options);
     Ok(judged)
+}
+
+/// Whether a linearization may reorder the transactions of a process, because the history has no invocations. It then
+/// does not prove strict serializability.
+#[must_use]
+pub fn needs_session_order(read: &Imported, model: BuiltIn) -> bool {
+    let Content::Calls(calls) = &read.content else {
+        return false;
+    };
+    let lacks_invocation = |call: &Call| call.events.1 == Some(call.events.0);
+    isolation::has_transactions(model)
+        && (read.format.has_only_sessions() || calls.calls.iter().any(lacks_invocation))
+        && !isolation::has_serial_sessions(calls)
 }
 
 /// Reports that a history has no times. Of many files, only the first few are named.

@@ -191,7 +191,7 @@ fn by_other_means(
 }
 
 /// Whether each transaction returned before the next of its process began, so that real time implies the order of sessions.
-fn has_serial_sessions(calls: &Calls) -> bool {
+pub(super) fn has_serial_sessions(calls: &Calls) -> bool {
     let mut ends = BTreeMap::new();
     calls.calls.iter().all(|call| {
         let end = ends.entry(&call.process).or_insert(None);
