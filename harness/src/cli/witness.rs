@@ -212,12 +212,15 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
     calls::begin(&mut read, initial.as_ref(), file)?;
     let mut warnings: Vec<String> = read.warnings.iter().map(ToString::to_string).collect();
     // An order that a linearization ignores. A proof of a violation holds without it.
-    let unproven = calls::needs_session_order(&read, model).then_some("within each process");
+    let mut unproven = calls::needs_session_order(&read, model).then_some("within each process");
     if let (Kept::Linearizability(witness), Some(mut unordered)) = (&kept, unordered)
         && hold_against(&read, witness, model, file)?.is_err()
     {
         calls::begin(&mut unordered, initial.as_ref(), file)?;
         read = unordered;
+        if model != BuiltIn::Queue {
+            unproven = Some("within a drain");
+        }
         warnings.push(
             "the witness was verified without the order within each drain, as in earlier releases".to_owned(),
         );

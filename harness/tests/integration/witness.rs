@@ -442,6 +442,12 @@ fn a_released_witness_may_reorder_a_drain() {
 ";
     let history = save(&directory, "queue.edn", text);
     let witness = r#"{"splitbrain":"witness","version":1,"history_sha256":"e0a9b0ec3d048b020082d93c80e69257e1bbcfcf0cbdf6541569d9428f807515","format":"jepsen-edn","model":"queue","read_mode":null,"certificate":{"verdict":"valid","linearizations":[{"object":null,"order":[0,1,3,2,4]}]}}"#;
+    let fifo = save(&directory, "fifo.json", &witness.replace("queue", "fifo-queue"));
+    assert_ends(
+        &check(&["--verify"], &fifo, &history),
+        3,
+        &["does not prove the order within a drain"],
+    );
     let witness = save(&directory, "witness.json", witness);
     assert_ends(
         &check(&["--verify"], &witness, &history),
