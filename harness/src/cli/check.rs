@@ -8,7 +8,7 @@ use splitbrain_checker::call::Datum;
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Warning;
-use splitbrain_isolation::Level;
+use splitbrain_isolation::{Level, Order};
 use splitbrain_reports::results::ClaimVerdict;
 use splitbrain_runner::verdict::evidence::FINAL_READS;
 
@@ -329,9 +329,12 @@ impl Checked {
     fn new(
         file: &Path,
         (format, model, consistency): (Format, Model, &'static str),
-        judged: Judged,
+        mut judged: Judged,
         [parse_ms, check_ms]: [f64; 2],
     ) -> Self {
+        judged
+            .warnings
+            .extend(real_time_warning(format, consistency, judged.verdict));
         let assessment = check_assessment::of_history(&judged, consistency);
         let report = FileReport {
             file: file.display().to_string(),
@@ -419,6 +422,20 @@ impl Checked {
         });
         exits.fold(Exit::Pass, Exit::worst)
     }
+}
+
+/// The warning for a pass of a real-time level, if the format has no times.
+pub(super) fn real_time_warning(format: Format, consistency: &str, verdict: ClaimVerdict) -> Option<String> {
+    let is_real_time = consistency == Consistency::Linearizable.name()
+        || consistency
+            .parse::<Level>()
+            .is_ok_and(|level| level.order == Order::RealTime);
+    (verdict == ClaimVerdict::Valid && is_real_time && format.has_only_sessions()).then(|| {
+        format!(
+            "the format `{format}` records no real time, so only the order within each session was checked; check a \
+             `strong-session-` level instead"
+        )
+    })
 }
 
 /// What a reason ends with where something is wrong with the file.

@@ -356,3 +356,16 @@ fn transactions_without_invocations_keep_the_order_of_their_process() {
         assert_eq!(check(&["--consistency", "linearizable"], &plume).0, Some(code));
     }
 }
+
+#[test]
+fn a_real_time_level_has_a_warning_if_the_format_has_no_times() {
+    for (level, has_warning) in [
+        ("linearizable", true),
+        ("strong-snapshot-isolation", true),
+        ("strong-session-serializable", false),
+    ] {
+        let (exit, line) = check(&["--consistency", level], "w(5,8,3,0)\nr(5,0,4,1)\n");
+        let is_reported = line["warnings"].to_string().contains("records no real time");
+        assert_eq!((exit, is_reported), (Some(0), has_warning), "{line}");
+    }
+}
