@@ -369,3 +369,10 @@ fn a_real_time_level_has_a_warning_if_the_format_has_no_times() {
         assert_eq!((exit, is_reported), (Some(0), has_warning), "{line}");
     }
 }
+
+#[test]
+fn a_register_model_is_rejected_for_plume_with_the_alternatives() {
+    let found = support::output_of(&["check", "--consistency=sequential", "-"], "w(5,8,3,0)\n");
+    let error = support::said(&found);
+    assert!(error.contains("or an isolation level"), "{error}");
+}

@@ -168,7 +168,11 @@ fn by_built_in(
     if is_unversioned {
         return unversioned::judge(read, calls, file, consistency, options);
     }
-    if let (Some(initial), true) = (&calls.initial, consistency != Consistency::Linearizable) {
+    // Plume's initial value comes from its format, not from --initial.
+    if let Some(initial) = &calls.initial
+        && consistency != Consistency::Linearizable
+        && !read.format.has_only_sessions()
+    {
         return Err(Failure::Usage(format!(
             "`{consistency}` is checked using versions, which start from nil; omit --initial {initial}, or \
              check for `linearizable`"
