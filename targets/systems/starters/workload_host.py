@@ -204,15 +204,21 @@ class RecordedSet(list):  # type: ignore[type-arg]
     """The elements of a set in a history, which need not be hashable."""
 
 
-def from_typed(value: Any) -> Any:
-    """Decodes a `typed_result`."""
+def from_typed(value: Any, set_type: type = list) -> Any:
+    """Decodes a `typed_value` or a `typed_result`."""
     if isinstance(value, list):
-        return [from_typed(item) for item in value]
+        return [from_typed(item, set_type) for item in value]
     if not isinstance(value, dict):
         return value
     if "map" in value:
-        return {key: from_typed(item) for key, item in value["map"].items()}
-    return Decimal(value["decimal"]) if "decimal" in value else RecordedSet(from_typed(value["set"]))
+        return {key: from_typed(item, set_type) for key, item in value["map"].items()}
+    return Decimal(value["decimal"]) if "decimal" in value else set_type(from_typed(value["set"], set_type))
+
+
+def with_decimals(op: Message) -> Message:
+    """The operation with exact decimals in its value and its result."""
+    plain = {name: item for name, item in op.items() if not name.startswith("typed_")}
+    return {**plain, **{name: from_typed(op[f"typed_{name}"]) for name in ("value", "result") if f"typed_{name}" in op}}
 
 
 def has_elements(result: Collection[Any], recorded: list[Any]) -> bool:
@@ -353,7 +359,7 @@ class Model:
         return {"f": op[0], "value": op[1]}
 
     def partition(self, ops: list[Message]) -> Message:
-        partition = self.workload.partition
+        partition, ops = self.workload.partition, list(map(with_decimals, ops))
         keys = [partition(model_op(op)) for op in ops]
         if keys != [partition(model_op(op)) for op in ops]:
             raise misuse(partition, "it is not deterministic; make the key depend only on the operation")
@@ -395,6 +401,8 @@ class Model:
         return own == outcomes or (all(it in outcomes for it in own) and all(it in own for it in outcomes))
 
     def step(self, state: str, op: Message) -> Message:
+        recorded = from_typed(op["typed_result"], RecordedSet) if "typed_result" in op else op.get("result")
+        op = with_decimals(op)
         step, (before, twins), call = self.workload.step, self.states[state], model_op(op)
         arguments = repr((before, op))
         outcomes = self.outcomes(before, call)
@@ -416,7 +424,6 @@ class Model:
         if self.has_merged != had_merged:
             # The earlier transitions were not compared with those of reordered states.
             return self.forget_states()
-        recorded = from_typed(op["typed_result"]) if "typed_result" in op else op.get("result")
         return {
             "outcomes": named,
             "matches": ["result" not in op or is_recorded_as(result, recorded) for _, result in outcomes],
@@ -427,6 +434,7 @@ class Model:
         return {"restart": "states"}
 
     def check(self, history: list[Message]) -> Message:
+        history = list(map(with_decimals, history))
         check, ops = self.workload.check, tuple(Op(**op, position=index) for index, op in enumerate(history))
         arguments, started = repr(history), time.monotonic()
         violation = self.violation(ops)

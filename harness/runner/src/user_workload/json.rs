@@ -18,7 +18,9 @@ pub(super) struct Op<'a> {
     key: Option<Json<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) result: Option<Json<'a>>,
-    /// The result again, if it contains a set or a decimal.
+    /// The value and the result again, if they contain a set or a decimal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    typed_value: Option<Typed<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     typed_result: Option<Typed<'a>>,
 }
@@ -31,6 +33,7 @@ impl<'a> Op<'a> {
             process: with_process.then_some(Json(&call.process)),
             key: call.key.as_ref().map(Json),
             result: (call.outcome == Outcome::Ok).then(|| Json(call.answer.as_ref().unwrap_or(&Datum::Nil))),
+            typed_value: needs_types(&call.argument).then_some(Typed(&call.argument)),
             typed_result: (call.answer.as_ref())
                 .filter(|answer| call.outcome == Outcome::Ok && needs_types(answer))
                 .map(Typed),
@@ -51,10 +54,7 @@ pub(super) struct Event<'a> {
 impl<'a> Event<'a> {
     pub(super) fn new(call: &'a Call) -> Self {
         Self {
-            op: Op {
-                typed_result: None,
-                ..Op::new(call, true)
-            },
+            op: Op::new(call, true),
             start_ns: call.invoked_ns,
             end_ns: call.end_ns(),
             outcome: match call.outcome {

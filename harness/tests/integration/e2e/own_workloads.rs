@@ -229,6 +229,22 @@ fn a_model_means_what_its_author_wrote() {
 
 #[test]
 #[ignore = "needs python3; run make test-systems"]
+fn a_model_receives_exact_decimals() {
+    let workspace = Workspace::new();
+    for model in [
+        "def initial(): return 0\ndef step(state, op): return state, op.value * 3\n",
+        "from splitbrain import Violation\ndef check(ops):\n    if ops[0].value * 3 != ops[0].result: return Violation('wrong', ops)\n",
+    ] {
+        workspace.write("model.py", model);
+        for (result, code) in [("3.3M", 0), ("3.3000000000000003M", 1)] {
+            workspace.write("history.edn", &sequence(&[(0, "f", 0, "1.1M", result)]));
+            workspace.expect("check --model model.py history.edn", code);
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
 fn equal_dictionaries_are_one_state_unless_the_model_uses_their_order() {
     let workspace = Workspace::new();
     let mut history = String::new();
