@@ -93,7 +93,9 @@ impl Pool {
         // Several nodes of an existing cluster may share an address.
         let own = self.hosts.get(node);
         let mut candidates = std::iter::once(own).chain(&self.hosts.0);
-        let server = candidates.find(|host| host.ip == to.addr.ip()).unwrap_or(own);
+        let server = candidates
+            .find(|host| host.addr(to.addr.port()) == to.addr)
+            .unwrap_or(own);
         let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
         let mut child = program
             .command()

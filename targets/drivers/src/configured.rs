@@ -29,7 +29,7 @@ pub struct Configured {
     port: Option<u16>,
     /// The host that the clients of each node connect to.
     hosts: BTreeMap<NodeId, IpAddr>,
-    /// The port of each node outside the sandbox.
+    /// The port of that host, on an existing cluster.
     ports: BTreeMap<NodeId, u16>,
     checks: BTreeMap<NodeId, StatusCheck>,
     /// The nodes that cannot be elected. Not every protocol reports that.
@@ -86,10 +86,12 @@ impl Configured {
         settings: &Settings<'_>,
     ) -> Result<Self, SettingError> {
         let table = &settings.table;
-        let (mut hosts, mut checks) = (BTreeMap::new(), BTreeMap::new());
+        let (mut hosts, mut ports, mut checks) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         for host in settings.hosts.with_clients() {
             let table = table.at(host);
-            hosts.insert(host.id, table.ip("host", settings.hosts)?.unwrap_or(host.ip));
+            let server = table.host("host", settings.hosts, host)?;
+            hosts.insert(host.id, server.ip);
+            ports.extend(server.external().map(|external| (host.id, external.port)));
             if let Some(status) = table.table("status")? {
                 checks.insert(host.id, StatusCheck::read(&status, settings, host)?);
             }
@@ -101,7 +103,6 @@ impl Configured {
             ));
         }
         let is_observer = |host: &&Host| host.variables.evaluate("observer") == Ok(Some(true.into()));
-        let port_of = |host: &Host| Some((host.id, host.external()?.port));
         let mut configured = Self {
             observers: settings
                 .hosts
@@ -114,7 +115,7 @@ impl Configured {
             workload: None,
             port: table.number("port")?,
             hosts,
-            ports: settings.hosts.with_clients().filter_map(port_of).collect(),
+            ports,
             checks,
             leaders: None,
         };

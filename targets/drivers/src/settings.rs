@@ -123,6 +123,10 @@ impl Host {
         let aliases = self.variables.list(ALIASES);
         aliases.iter().any(|alias| alias.eq_ignore_ascii_case(name))
     }
+
+    fn is_listed_as(&self, name: &str) -> bool {
+        self.has_alias(name) || name.parse() == Ok(self.ip)
+    }
 }
 
 /// All nodes of a cluster, in order. There is at least one.
@@ -165,7 +169,7 @@ impl Hosts {
         if !self.is_external() {
             return self.named(name);
         }
-        let is_listed = |host: &&Host| host.has_alias(name) || name.parse() == Ok(host.ip);
+        let is_listed = |host: &&Host| host.is_listed_as(name);
         let by_id = || {
             self.named(name)
                 .filter(|host| host.has_alias(&host.ip.to_string()))
@@ -395,17 +399,37 @@ impl<'a> Table<'a> {
         Ok(values)
     }
 
-    /// The address of the node that `key` names.
-    pub(crate) fn ip(&self, key: &str, hosts: &Hosts) -> Result<Option<IpAddr>, SettingError> {
-        let find = |name: String| {
+    /// The node that `key` names for the clients of `own`. Without the key, it is `own`.
+    pub(crate) fn host<'h>(
+        &self,
+        key: &str,
+        hosts: &'h Hosts,
+        own: &'h Host,
+    ) -> Result<&'h Host, SettingError> {
+        let Some(name) = self.text(key)? else {
+            return Ok(own);
+        };
+        let Some(named) = hosts.named(&name) else {
             let message =
                 format!("`{name}` is not a node of the cluster; give the name or IP address of one");
-            hosts
-                .named(&name)
-                .map(|host| host.ip)
-                .ok_or_else(|| self.error(key, message))
+            return Err(self.error(key, message));
         };
-        self.text(key)?.map(find).transpose()
+        if !hosts.is_external() {
+            return Ok(named);
+        }
+        // If the file lists several ports of that host, the clients keep the port of their own node.
+        let listed = hosts.0.iter().filter(|host| host.is_listed_as(&name));
+        match listed.min_by_key(|host| host.addr(0).port() != own.addr(0).port()) {
+            Some(listed) if !named.is_listed_as(&name) => {
+                let message = format!(
+                    "`{name}` is both the ID of the node at {} and the host name of the node at {}; give an IP address",
+                    named.addr(0),
+                    listed.addr(0)
+                );
+                Err(self.error(key, message))
+            }
+            listed => Ok(listed.unwrap_or(named)),
+        }
     }
 
     /// The command that `key` gives, for one node.
@@ -494,6 +518,38 @@ mod tests {
             ("n1:80", None),
         ] {
             assert_eq!(hosts.resolve(address).ok().map(|(id, _)| id.0), node, "{address}");
+        }
+    }
+
+    #[test]
+    fn a_key_names_one_node_of_an_existing_cluster() {
+        let host = |(id, name, ip, port): (u16, &str, u8, u16)| {
+            let mut host = Host {
+                id: NodeId(id),
+                ip: [127, 0, 0, ip].into(),
+                has_clients: true,
+                variables: Variables::default(),
+                env: Vec::new(),
+            };
+            host.set_external(name, port, "run_");
+            host
+        };
+        let hosts = Hosts(
+            [(1, "db", 1, 81), (2, "db", 1, 82), (3, "n2", 2, 83)]
+                .map(host)
+                .into(),
+        );
+        let own = &hosts.0[1];
+        for (name, node) in [
+            ("n1", Some(1)),
+            ("db", Some(2)),
+            ("127.0.0.2", Some(3)),
+            ("n2", None),
+        ] {
+            let fields = serde_json::json!({"host": name});
+            let table = Table::client(fields.as_object().unwrap(), &own.variables);
+            let found = table.host("host", &hosts, own);
+            assert_eq!(found.ok().map(|host| host.id.0), node, "{name}");
         }
     }
 }

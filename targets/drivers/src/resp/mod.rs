@@ -159,7 +159,7 @@ impl Driver for Resp {
             let port = table.number("port")?.unwrap_or(26379);
             let mut addrs = BTreeMap::new();
             for host in settings.hosts.with_clients() {
-                let ip = table.at(host).ip("host", settings.hosts)?.unwrap_or(host.ip);
+                let ip = table.at(host).host("host", settings.hosts, host)?.ip;
                 addrs.insert(host.id, SocketAddr::new(ip, port));
             }
             let master = table.text_or("master", "mymaster")?;

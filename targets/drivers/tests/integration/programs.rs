@@ -34,6 +34,27 @@ async fn a_program_is_directed_to_the_node_that_host_names() {
     }
 }
 
+#[tokio::test]
+async fn host_selects_the_port_of_a_node_that_shares_its_address() {
+    let client = json!({
+        "driver": "command",
+        "command": ["sh", "-c", r#"read -r line; echo "$line" >&2"#],
+        "host": "n2",
+        "status": {"command": ["true"]},
+    });
+    let (mut hosts, logs) = (two_hosts(unused_addr()), tempfile::tempdir().unwrap());
+    for (host, port) in hosts.0.iter_mut().zip([7001, 7002]) {
+        host.ip = unused_addr().ip();
+        host.set_external("127.0.0.1", port, "run_");
+    }
+    let (driver, at) = configure_cluster(&client, &hosts, 7001, logs.path(), None);
+    drop(driver.connect(at, "c1").await.unwrap());
+    let init = fs::read(logs.path().join("clients.log")).unwrap();
+    let init: Value = serde_json::from_slice(&init).unwrap();
+    assert_eq!(init["dest"], "n2");
+    assert_eq!(init["body"]["port"], 7002);
+}
+
 /// Performs an update with the `Client` of a Python workload. Returns its completion and the client's log.
 async fn invoke(source: &str) -> (Completion, String) {
     let dir = tempfile::tempdir().unwrap();
