@@ -45,6 +45,14 @@ pub(crate) fn rejection(error: &(dyn Error + 'static)) -> Option<String> {
     io_errors(error).find_map(|error| Some(error.get_ref()?.downcast_ref::<Rejection>()?.0.clone()))
 }
 
+/// The value for the node at `addr`. Nodes may share an IP address, so an entry with the same port takes precedence.
+pub(crate) fn of_node_at<T>(entries: &[(SocketAddr, T)], addr: SocketAddr) -> Option<&T> {
+    let at_ip = entries.iter().filter(|(node, _)| node.ip() == addr.ip());
+    at_ip
+        .max_by_key(|(node, _)| node.port() == addr.port())
+        .map(|(_, value)| value)
+}
+
 /// What is known about a port number, at all nodes together.
 #[derive(Debug, Default)]
 pub(crate) struct Port {
@@ -59,7 +67,7 @@ pub(crate) struct Connector {
     /// `None` if the driver has no settings that could be wrong.
     ports: Option<Arc<Ports>>,
     /// The host names of nodes outside the sandbox. The address that a name had at the start of the run identifies its node.
-    hosts: BTreeMap<IpAddr, String>,
+    hosts: Vec<(SocketAddr, String)>,
 }
 
 type Ports = Mutex<BTreeMap<u16, Arc<Port>>>;
@@ -68,7 +76,7 @@ impl Connector {
     pub(crate) const PLAIN: Self = Self {
         tls: None,
         ports: None,
-        hosts: BTreeMap::new(),
+        hosts: Vec::new(),
     };
 
     /// The connector for the `[client]` table.
@@ -80,7 +88,7 @@ impl Connector {
     pub(crate) fn read(table: &Table<'_>, settings: &Settings<'_>) -> Result<Self, SettingError> {
         let named = |host: &Host| {
             let name = host.external()?.host;
-            name.parse::<IpAddr>().is_err().then_some((host.ip, name))
+            name.parse::<IpAddr>().is_err().then_some((host.addr(0), name))
         };
         Ok(Self {
             tls: Tls::read(table, settings)?.map(Arc::new),
@@ -98,7 +106,7 @@ impl Connector {
     /// The `Host` header for a server. A load balancer may route by it, and expects no default port.
     pub(crate) fn authority(&self, addr: SocketAddr) -> String {
         let default_port = if self.tls.is_some() { 443 } else { 80 };
-        match self.hosts.get(&addr.ip()) {
+        match of_node_at(&self.hosts, addr) {
             Some(name) if addr.port() == default_port => name.clone(),
             Some(name) => format!("{name}:{}", addr.port()),
             None => addr.to_string(),
@@ -111,7 +119,7 @@ impl Connector {
 
     /// The current addresses of a node, in the order in which to try them. A node that restarts, as a pod does, may get another.
     pub(crate) async fn resolve(&self, addr: SocketAddr) -> io::Result<Vec<SocketAddr>> {
-        let Some(name) = self.hosts.get(&addr.ip()) else {
+        let Some(name) = of_node_at(&self.hosts, addr) else {
             return Ok(vec![addr]);
         };
         // The former address is no fallback, because it may belong to another server by now.
@@ -152,7 +160,7 @@ impl Connector {
         let Some(tls) = &self.tls else {
             return Ok(Stream::plain(socket, None));
         };
-        let handshake = TlsConnector::from(tls.config()?).connect(tls.name_of(addr.ip()), socket);
+        let handshake = TlsConnector::from(tls.config()?).connect(tls.name_of(addr), socket);
         let port = self.new_port(addr);
         let secured = match port {
             Some(_) => timeout(FIRST_HANDSHAKE, handshake)

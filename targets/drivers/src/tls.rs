@@ -1,8 +1,7 @@
 //! The `tls` setting of a `[client]` table, and the explanations of failed handshakes.
 
-use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
-use std::net::IpAddr;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
 
@@ -16,7 +15,7 @@ use rustls::{
 };
 use serde_json::Value;
 
-use crate::connector::rejected;
+use crate::connector::{of_node_at, rejected};
 use crate::settings::{ALIASES, SettingError, Settings, Table};
 
 pub(crate) const ENABLE: &str = "set `tls = true` in [client]";
@@ -32,7 +31,7 @@ pub(crate) struct Tls {
     pub(crate) identity: Option<(PathBuf, PathBuf)>,
     pub(crate) verifies: bool,
     /// The name that the certificate of each node must have.
-    names: BTreeMap<IpAddr, ServerName<'static>>,
+    names: Vec<(SocketAddr, ServerName<'static>)>,
     /// The files are read at the first connection, because a server or a set-up command may create them.
     config: Mutex<Option<Arc<ClientConfig>>>,
     /// The certificates that `config` trusts.
@@ -52,7 +51,7 @@ impl Tls {
             throwaway_ca: None,
             identity: None,
             verifies: true,
-            names: BTreeMap::new(),
+            names: Vec::new(),
             config: Mutex::default(),
             authorities: OnceLock::new(),
         };
@@ -67,7 +66,7 @@ impl Tls {
             let name = name.unwrap_or_else(|| host.id.to_string());
             let invalid = format!("`{name}` is not a host name or an IP address; correct `server-name`");
             let name = ServerName::try_from(name).map_err(|_| table.error("tls", invalid))?;
-            tls.names.insert(host.ip, name);
+            tls.names.push((host.addr(0), name));
             let ca = host.variables.evaluate("certs.ca").ok().flatten();
             tls.throwaway_ca = ca.as_ref().and_then(Value::as_str).map(PathBuf::from);
         }
@@ -84,8 +83,10 @@ impl Tls {
         Ok(Some(tls))
     }
 
-    pub(crate) fn name_of(&self, ip: IpAddr) -> ServerName<'static> {
-        self.names.get(&ip).cloned().unwrap_or_else(|| ip.into())
+    pub(crate) fn name_of(&self, addr: SocketAddr) -> ServerName<'static> {
+        of_node_at(&self.names, addr)
+            .cloned()
+            .unwrap_or_else(|| addr.ip().into())
     }
 
     pub(crate) fn config(&self) -> io::Result<Arc<ClientConfig>> {

@@ -209,7 +209,7 @@ fn ssl_options(tls: &Tls, addr: SocketAddr) -> io::Result<SslOpts> {
         // The library needs some authority even if it verifies nothing.
         .with_disable_built_in_roots(tls.verifies)
         .with_client_identity(identity.map(|(cert, key)| ClientIdentity::new(cert.into(), key.into())))
-        .with_danger_tls_hostname_override(Some(tls.name_of(addr.ip()).to_str().into_owned()))
+        .with_danger_tls_hostname_override(Some(tls.name_of(addr).to_str().into_owned()))
         .with_danger_accept_invalid_certs(!tls.verifies))
 }
 

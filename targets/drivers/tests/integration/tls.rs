@@ -122,6 +122,20 @@ async fn certificates_are_verified_unless_the_file_opts_out() {
 }
 
 #[tokio::test]
+async fn nodes_that_share_an_address_have_their_own_server_names() {
+    let (addr, certificates) = secure_server(3000).await;
+    let mut hosts = two_hosts(addr);
+    for (host, (name, port)) in hosts.0.iter_mut().zip([("n1", addr.port()), ("other", 1)]) {
+        host.ip = addr.ip();
+        host.set_external("127.0.0.1", port, "run_");
+        host.variables.set("node", &json!(name));
+    }
+    let client = json!({"driver": "etcd", "tls": {"ca": certificates.ca(), "server-name": "{{ node }}"}});
+    let (driver, at) = configure_cluster(&client, &hosts, addr.port(), Path::new("/"), None);
+    driver.status(at).await.unwrap();
+}
+
+#[tokio::test]
 async fn an_etcd_client_logs_in_again_and_writes_once() {
     static VALID: AtomicU32 = AtomicU32::new(1);
     static WRITES: AtomicU32 = AtomicU32::new(0);
