@@ -9,9 +9,10 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
     AlertDescription, CertificateError, ClientConfig, ClientConnection, ConfigBuilder, DigitallySignedStruct,
-    RootCertStore, SignatureScheme, StreamOwned, WantsVerifier,
+    InconsistentKeys, RootCertStore, SignatureScheme, StreamOwned, WantsVerifier,
 };
 use serde_json::Value;
 
@@ -115,9 +116,17 @@ impl Tls {
         };
         let chain = certificates("cert", cert)?;
         let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| unusable("key", key, &error))?;
-        builder
-            .with_client_auth_cert(chain, secret)
-            .map_err(|error| unusable("key", key, &error))
+        let secret = default_provider().key_provider.load_private_key(secret);
+        let identity = CertifiedKey::new(chain, secret.map_err(|error| unusable("key", key, &error))?);
+        // The comparison cannot parse a version 1 certificate, which the server may still accept.
+        if identity.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
+            return Err(rejected(format!(
+                "the key in {} does not belong to the certificate in {}; correct `key` or `cert` of `tls` in [client]",
+                key.display(),
+                cert.display()
+            )));
+        }
+        Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))))
     }
 
     fn roots(&self) -> io::Result<RootCertStore> {

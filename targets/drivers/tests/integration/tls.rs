@@ -122,6 +122,30 @@ async fn certificates_are_verified_unless_the_file_opts_out() {
 }
 
 #[tokio::test]
+async fn a_client_certificate_may_have_version_1_but_not_another_key() {
+    const VERSION_1: &str = "\
+-----BEGIN CERTIFICATE-----
+MIHSMIGFAhQS2lY3Bj47RM0vIAQ+qz3yseJemjAFBgMrZXAwDDEKMAgGA1UECgwB
+dDAeFw0yNzAxMDEwMjM2NTBaFw0yNzAxMDIwMjM2NTBaMAwxCjAIBgNVBAoMAXQw
+KjAFBgMrZXADIQDqRyIbrdW+SdmkVuHj1uD/6loMX8JPLBgVGcRWXlgTyjAFBgMr
+ZXADQQAjWFXRA+PtQ+fhyfV6AwIxuy40BBQKa8CnBSsucjOVLfjEACN3mtvZPwM7
+V5ulA/ewbe58iVjcDiTRdfgB84gA
+-----END CERTIFICATE-----
+";
+    let ((addr, server), other) = (secure_server(3000).await, Certificates::new(3000));
+    let (cert, key) = (
+        server.dir.path().join("cert.pem"),
+        other.dir.path().join("key.pem"),
+    );
+    let tls = json!({"ca": server.ca(), "cert": cert, "key": key});
+    let found = rejection(addr, tls.clone()).await.unwrap();
+    assert!(found.contains("does not belong to the certificate"), "{found}");
+    // This server requests no certificate, so the key need not match.
+    std::fs::write(&cert, VERSION_1).unwrap();
+    assert_eq!(rejection(addr, tls).await, None);
+}
+
+#[tokio::test]
 async fn nodes_that_share_an_address_have_their_own_server_names() {
     let (addr, certificates) = secure_server(3000).await;
     let mut hosts = two_hosts(addr);
