@@ -180,6 +180,10 @@ impl Connector {
                     "{addr} does not speak TLS, or is still starting; {}, or give its process a `ready` check",
                     tls::DISABLE
                 )),
+                (None, Some(_)) if error.kind() == io::ErrorKind::UnexpectedEof => rejected(format!(
+                    "{addr} closed the connection during the TLS handshake; check the server's TLS settings. If it does not speak TLS, {}",
+                    tls::DISABLE
+                )),
                 (None, Some(_)) => rejected(format!("{addr} does not speak TLS ({error}); {}", tls::DISABLE)),
                 (None, None) => error,
             }),

@@ -115,6 +115,11 @@ async fn certificates_are_verified_unless_the_file_opts_out() {
         (expired, json!({"ca": old.ca()}), "it has expired"),
         (addr, json!(false), "set `tls = true`"),
         (serve(http(&["400"])).await.0, json!(true), "remove `tls`"),
+        (
+            serve(Vec::new()).await.0,
+            json!(true),
+            "check the server's TLS settings",
+        ),
     ] {
         let found = rejection(addr, tls).await.unwrap();
         assert!(found.contains(cause), "{found}");
