@@ -279,6 +279,15 @@ pub(super) fn failure(status: u16, body: &[u8]) -> (ErrorCode, String) {
         400 | 403 | 412 if status == 403 || message.contains("authentication") => {
             return (UNAUTHORIZED, format!("HTTP {status}: {message}; {CHECK_ACCOUNT}"));
         }
+        400 if message.starts_with("CommonName of client") => {
+            let text = "with authentication, etcd's JSON gateway needs a client certificate without a common name; set `tls.cert` \
+                        in [client] to one, and set `user` and `password`";
+            return (UNAUTHORIZED, format!("HTTP {status}: {text}"));
+        }
+        400 if message.ends_with("too many operations in txn request") => {
+            let text = format!("HTTP {status}: {message}; raise etcd's --max-txn-ops, or lower --keys");
+            return (ErrorCode::MALFORMED_REQUEST, text);
+        }
         400 => ErrorCode::MALFORMED_REQUEST,
         404 => ErrorCode::NOT_SUPPORTED,
         _ => ErrorCode::CRASH,
@@ -364,5 +373,21 @@ mod tests {
         assert!(!code.is_definite());
         assert_eq!(text, "HTTP 503: etcdserver: request timed out");
         assert!(failure(400, b"{}").0.is_definite());
+    }
+
+    #[test]
+    fn limits_of_the_server_are_reported_with_their_fix() {
+        let (code, text) = failure(
+            400,
+            b"CommonName of client sending a request against gateway will be ignored\n",
+        );
+        assert_eq!(code, UNAUTHORIZED);
+        assert!(text.contains("without a common name"), "{text}");
+        let (code, text) = failure(
+            400,
+            br#"{"message":"etcdserver: too many operations in txn request"}"#,
+        );
+        assert_eq!(code, ErrorCode::MALFORMED_REQUEST);
+        assert!(text.contains("--max-txn-ops"), "{text}");
     }
 }
