@@ -7,6 +7,7 @@ mod stream;
 mod wire;
 
 use std::io;
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use splitbrain_consensus::Role;
@@ -36,6 +37,10 @@ pub struct Nats {
     monitor_port: u16,
     /// The number of replicas of the stream, unless the name of the cluster gives it.
     replicas: Option<usize>,
+    /// The number of servers, including spare ones; 0 if it is unknown.
+    servers: usize,
+    /// The stream's Raft group, once a server has reported it. The unconfigured driver serves any cluster, so it stores none.
+    group: Option<Arc<Mutex<Option<status::GroupId>>>>,
     /// The user and the password.
     login: Option<(String, String)>,
     /// The same for the system account.
@@ -53,6 +58,8 @@ pub static NATS: Nats = Nats {
     monitor: Connector::PLAIN,
     monitor_port: MONITOR_PORT,
     replicas: None,
+    servers: 0,
+    group: None,
     login: None,
     system_login: None,
     token: None,
@@ -120,6 +127,8 @@ impl Driver for Nats {
             is_external: settings.hosts.is_external(),
             monitor_port: table.number("monitor-port")?.unwrap_or(8222),
             replicas: Some(table.number("replicas")?.map_or(all, usize::from)),
+            servers: settings.hosts.with_clients().count(),
+            group: Some(Arc::default()),
             login: table.text("user")?.map(|user| (user, password)),
         })))
     }

@@ -21,7 +21,7 @@ use crate::padding::Padding;
 use crate::status::StatusError;
 
 /// The stream that has all logs.
-const STREAM: &str = "LOGS";
+pub(super) const STREAM: &str = "LOGS";
 /// A log is the subject below this that has its name.
 const SUBJECT: &str = "log";
 /// How many messages of each log a poll brings: each takes a request, and so many round trips are made at most.
@@ -37,7 +37,7 @@ struct Answer {
     /// Where a message was put that was sent.
     seq: u64,
     message: Option<Message>,
-    cluster: Option<Group>,
+    cluster: Option<Placement>,
     state: State,
 }
 
@@ -58,8 +58,26 @@ struct Message {
 /// The servers that keep a stream.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Group {
-    leader: String,
+pub(super) struct Placement {
+    pub(super) leader: String,
+    /// The other servers.
+    replicas: Vec<Replica>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Replica {
+    name: String,
+}
+
+impl Placement {
+    /// Whether the stream has a leader and all its `replicas`, and none of them is on `server`.
+    pub(super) fn is_complete_without(&self, server: &str, replicas: usize) -> bool {
+        !self.leader.is_empty()
+            && self.leader != server
+            && self.replicas.len() + 1 >= replicas
+            && self.replicas.iter().all(|replica| replica.name != server)
+    }
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -167,13 +185,13 @@ impl NatsConn {
         answers.iter().map(message).collect()
     }
 
-    /// Who leads the servers that keep the stream, and its last offset.
-    pub(super) async fn look(&mut self) -> Result<(String, u64), Lost> {
+    /// The servers of the stream, and its last offset.
+    pub(super) async fn look(&mut self) -> Result<(Placement, u64), Lost> {
         let info = format!("$JS.API.STREAM.INFO.{}", self.stream());
         let found: Answer = self.api(&info, &json!({})).await?;
         match found.error {
             Some(problem) => Err((ErrorCode::CRASH, problem.description)),
-            None => Ok((found.cluster.unwrap_or_default().leader, found.state.last_seq)),
+            None => Ok((found.cluster.unwrap_or_default(), found.state.last_seq)),
         }
     }
 
@@ -256,5 +274,13 @@ mod tests {
             |code, text| json!({"error": {"code": 404, "err_code": code, "description": text}}).to_string();
         assert_eq!(problem(&of(10_037, "no message found")), NO_MESSAGE);
         assert_ne!(problem(&of(10_059, "stream not found")), NO_MESSAGE);
+    }
+
+    #[test]
+    fn a_server_needs_no_replica_only_if_other_servers_have_them_all() {
+        let placement: Placement = read(br#"{"leader": "a", "replicas": [{"name": "b"}]}"#).unwrap();
+        let unneeded = ["a", "b", "c"].map(|server| placement.is_complete_without(server, 2));
+        assert_eq!(unneeded, [false, false, true]);
+        assert!(!placement.is_complete_without("c", 3));
     }
 }
