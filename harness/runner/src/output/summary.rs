@@ -190,7 +190,7 @@ fn load(results: &RunResults, width: usize) -> String {
     lines.extend(
         results
             .first_ok_ms
-            .map(|ms| format!("first ok op {ms:.0} ms after the first node was started")),
+            .map(|ms| format!("first ok op {ms:.0} ms after start-up began")),
     );
     if results.faults_scheduled > 0 {
         lines.push(faults(&results.faults, results.faults_scheduled));

@@ -19,7 +19,7 @@ use crate::cluster::deployment::Kind;
 pub use crate::compat::results::{note, quiet_ops};
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::units::Span;
-use observed::SEE_LOGS;
+use observed::see_logs;
 pub(crate) use observed::{Observed, condition};
 pub(crate) use service::{count_quiet_ops, describe_quiet_ops};
 
@@ -214,7 +214,8 @@ impl Observed<'_> {
                         .to_owned()
                 }
                 (None, Some(wait)) => format!(
-                    "if a failover takes more than {wait}, give its duration with --failover-time; otherwise {SEE_LOGS}"
+                    "if a failover takes more than {wait}, give its duration with --failover-time; otherwise {}",
+                    see_logs(test)
                 ),
             };
             match test.spec().is_some_and(|spec| !spec.majority) {
@@ -232,7 +233,8 @@ impl Observed<'_> {
     fn recovered(&self) -> Option<Condition> {
         let advice = || {
             format!(
-                "if the system is only slow, give --failover-time: recovery may take six times that. Otherwise {SEE_LOGS}"
+                "if the system is only slow, give --failover-time: recovery may take six times that. Otherwise {}",
+                see_logs(self.test)
             )
         };
         Some(condition(
@@ -247,7 +249,8 @@ impl Observed<'_> {
         let advice = || {
             let timeout = self.test.op_timeout;
             format!(
-                "if the system stopped serving, {SEE_LOGS}. If it is only slow, raise --op-timeout (now {timeout})"
+                "if the system stopped serving, {}. If it is only slow, raise --op-timeout (now {timeout})",
+                see_logs(self.test)
             )
         };
         Some(condition(
@@ -285,7 +288,10 @@ impl Observed<'_> {
         let advice = || match self.test.has_own_workload() {
             true => "see the client errors in the run's splitbrain.log, and their tracebacks in clients.log"
                 .to_owned(),
-            false => format!("the system, or its adapter, does not return what it acknowledged: {SEE_LOGS}"),
+            false => format!(
+                "the system, or its adapter, does not return what it acknowledged: {}",
+                see_logs(self.test)
+            ),
         };
         Some(condition(
             READ_BACK,

@@ -8,8 +8,13 @@ use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::workload::Weights;
 
-pub(super) const SEE_LOGS: &str =
-    "see the client errors in splitbrain.log and the logs in the run's nodes/ directory";
+/// Where to look for the cause of failed operations.
+pub(super) fn see_logs(test: &Test) -> &'static str {
+    match test.is_external() {
+        true => "see the client errors in splitbrain.log and the servers' own logs",
+        false => "see the client errors in splitbrain.log and the logs in the run's nodes/ directory",
+    }
+}
 
 /// What a run observed.
 #[derive(Clone, Copy, Debug)]

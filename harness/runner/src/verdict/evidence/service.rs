@@ -5,7 +5,7 @@ use std::ops::Range;
 use splitbrain_checker::history::{Action, History, Op, Outcome};
 use splitbrain_reports::results::{Condition, FaultRecord};
 
-use super::observed::{Observed, SEE_LOGS, condition};
+use super::observed::{Observed, condition, see_logs};
 
 pub(super) const AFTER_FAULTS: &str = "served-after-faults";
 
@@ -87,7 +87,8 @@ fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Co
         } else if 4 * failed > all || is_refused {
             let timeout = test.op_timeout;
             format!(
-                "{failed} of {all} operations {when} failed: {SEE_LOGS}. If they timed out, raise --op-timeout (now {timeout})"
+                "{failed} of {all} operations {when} failed: {}. If they timed out, raise --op-timeout (now {timeout})",
+                see_logs(test)
             )
         } else if super::is_too_slow(run.unsent, all) {
             format!(
