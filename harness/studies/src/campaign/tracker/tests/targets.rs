@@ -1,0 +1,88 @@
+//! Systems with several targets.
+
+use super::*;
+
+#[test]
+fn the_symptom_of_a_known_bug_under_untested_settings_is_another_bug() {
+    let mut story = with_loss(4, 4);
+    for (state, exit) in [(State::New, Exit::Violation), (State::Open, Exit::Pass)] {
+        let (night, _) = story.on("bad").nights.last_mut().unwrap();
+        night.plan.units[2]
+            .arguments
+            .push("--option=election-timeout-ms=900".to_owned());
+        story
+            .fail(2, &Symptom::Updates, "kill")
+            .expect(&[State::Open, state], exit);
+    }
+    let bugs = story.ledger_of(4).bugs;
+    assert!(bugs[0].id != bugs[1].id && (bugs[0].runs, bugs[1].runs) == (1, 2));
+}
+
+/// A bug on these units, of which the first tests `/1/lts` and the second `/1/dev`.
+fn with_two_targets(failing: &[usize]) -> Story {
+    let mut story = Story::default();
+    story.on_targets(&[("/1/lts", "l1"), ("/1/dev", "d1")]);
+    for place in failing {
+        story.fail(*place, &Symptom::Updates, "kill");
+    }
+    story.shrink("kill", 4, 4).expect(&[State::New], Exit::Violation);
+    story
+}
+
+#[test]
+fn a_known_bug_fails_the_gate_once_on_another_target() {
+    let mut story = with_two_targets(&[0]);
+    for exit in [Exit::Violation, Exit::Pass] {
+        story
+            .on_targets(&[("/1/lts", "l1"), ("/2/dev", "d2")])
+            .fail(1, &Symptom::Updates, "kill")
+            .expect(&[State::Open], exit);
+    }
+    story
+        .on_targets(&[("/1/lts", "l1"), ("/2/dev", "d2"), ("/2/fork", "f1")])
+        .fail(2, &Symptom::Updates, "kill")
+        .expect(&[State::Open, State::New], Exit::Violation);
+}
+
+#[test]
+fn a_bug_is_fixed_only_if_it_is_fixed_on_each_of_its_targets() {
+    for (failing, unfixed, state) in [
+        (&[1][..], "/dev", State::Open),
+        (&[1][..], "/lts", State::Fixed),
+        (&[0, 1][..], "/lts", State::Open),
+        (&[0, 1][..], "/none", State::Fixed),
+    ] {
+        let mut story = with_two_targets(failing);
+        story
+            .on_targets(&[("/2/lts", "l2"), ("/2/dev", "d2")])
+            .replay_by_target(|key| match key.ends_with(unfixed) {
+                true => Replay::Failed,
+                false => Replay::Clean,
+            });
+        story.expect(&[state], Exit::Pass);
+    }
+}
+
+#[test]
+fn a_bug_that_one_target_keeps_open_can_return_to_another() {
+    let mut story = with_two_targets(&[0, 1]);
+    story
+        .on_targets(&[("/1/lts", "l1"), ("/1/dev", "d2")])
+        .replay_by_target(|key| match key.ends_with("/lts") {
+            true => Replay::Failed,
+            false => Replay::Clean,
+        });
+    story.expect(&[State::Open], Exit::Pass);
+    story
+        .on_targets(&[("/1/lts", "l1"), ("/1/dev", "d3")])
+        .fail(1, &Symptom::Updates, "kill")
+        .expect(&[State::Open], Exit::Violation);
+}
+
+#[test]
+fn the_report_names_the_target_of_each_build() {
+    assert_eq!(
+        with_two_targets(&[0]).report("").build_lines(),
+        ["raft (server=/1/dev): d1", "raft (server=/1/lts): l1"]
+    );
+}
