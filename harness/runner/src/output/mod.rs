@@ -23,7 +23,7 @@ pub use assessment::{findings, limits};
 pub use cause::events;
 pub(crate) use escape::is_unprintable;
 pub use escape::{markdown_block, markdown_code, markdown_text, printable};
-pub(crate) use normalize::normalized;
+pub(crate) use normalize::{normalized, without_path_delimiters};
 pub use prose::{breaks, broken, counterexample};
 pub use style::{claim_badge, claim_glyph, error_badge, results_badge, run_badge};
 pub use summary::run_summary;

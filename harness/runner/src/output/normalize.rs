@@ -1,5 +1,10 @@
 //! Messages in the form that identifies a finding.
 
+use std::path::Path;
+use std::sync::LazyLock;
+
+use regex_lite::Regex;
+
 /// How much of a message identifies a finding. Structured logs put the text after hundreds of characters of metadata.
 /// Lines are stored with 4,000 characters, and where that cuts them varies with their numbers, so this limit is lower.
 const MESSAGE_CHARS_MAX: usize = 2_000;
@@ -10,15 +15,36 @@ const PLACEHOLDER: &str = "N";
 /// The characters that can precede and follow a path.
 const PATH_DELIMITERS: &str = " \"'`()[]{}<>=,;:";
 
+/// A group of a UUID may have no digit, and would then count as a word.
+static UUID: LazyLock<Regex> =
+    LazyLock::new(|| regex("[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}"));
+/// A list of placeholders, with its sign. Brackets end it, so that they remain balanced.
+static NUMBERS: LazyLock<Regex> = LazyLock::new(|| regex(r#"(?:\B-)?\bN\b(?:[-+ ,.:;'"]+N\b)*"#));
+
+fn regex(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("the pattern is valid")
+}
+
 /// A message without secrets, numbers, dates, directories and padding, so that it is the same in every run.
 pub(crate) fn normalized(message: &str) -> String {
     // A secret would no longer be recognized afterward.
-    let text = without_numbers(&splitbrain_drivers::secrets::redact(message));
+    let text = splitbrain_drivers::secrets::redact(message);
+    let text = without_numbers(&UUID.replace_all(&text, "0"));
     let text = Vec::from_iter(text.split_whitespace()).join(" ");
     let text = text.replace("[ ", "[").replace(" ]", "]");
     let pieces = text.split_inclusive(|c: char| PATH_DELIMITERS.contains(c));
     let text: String = pieces.map(without_directories).collect();
-    format!("{text:.MESSAGE_CHARS_MAX$}")
+    let text = NUMBERS.replace_all(&text, PLACEHOLDER);
+    // A long list may have been truncated after a separator.
+    format!("{:.MESSAGE_CHARS_MAX$}", text.trim_end_matches(','))
+}
+
+/// Replaces the spaces and other delimiters in these directories, so that [`normalized`] recognizes the paths below them.
+pub(crate) fn without_path_delimiters(message: &str, directories: &[impl AsRef<Path>]) -> String {
+    let names = directories.iter().filter_map(|it| it.as_ref().to_str());
+    names.fold(message.to_owned(), |text, name| {
+        text.replace(name, &name.replace(|c: char| PATH_DELIMITERS.contains(c), "_"))
+    })
 }
 
 fn without_numbers(message: &str) -> String {
@@ -68,12 +94,28 @@ mod tests {
             ("at file:///app/log.js", "at file:.../log.js"),
             ("E     98 [  7] [WARN ]", "E N [N] [WARN]"),
             ("src/log.rs: read/write", "src/log.rs: read/write"),
-            (
-                "http://peer/raft/vote /10.0.0.1",
-                "http://peer/raft/vote /N.N.N.N",
-            ),
+            ("http://peer/raft/vote /10.0.0.1", "http://peer/raft/vote /N"),
         ] {
             assert_eq!(normalized(message), expected);
         }
+    }
+
+    #[test]
+    fn uuids_signs_and_the_lengths_of_lists_do_not_distinguish_messages() {
+        for (message, expected) in [
+            ("txn 0c5e1a77-beef-4d02-abcd-7f3a9c1e5b60 lost", "txn N lost"),
+            ("gaps [4] and [7, -8, 9]", "gaps [N] and [N]"),
+            ("peers ['n1', 'n2'] at -1", "peers ['N'] at N"),
+            ("gaps [7, 8,", "gaps [N"),
+            ("WARN 3 NOT in node-2", "WARN N NOT in node-N"),
+        ] {
+            assert_eq!(normalized(message), expected);
+        }
+    }
+
+    #[test]
+    fn a_known_directory_may_contain_delimiters() {
+        let message = without_path_delimiters("bad crc in /ci/a job (x)/runs/log", &["/ci/a job (x)/runs"]);
+        assert_eq!(normalized(&message), "bad crc in .../log");
     }
 }

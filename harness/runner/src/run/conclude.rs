@@ -147,7 +147,15 @@ impl<'a> Conclusion<'a> {
         RunFolder::write(&self.directory.messages(), &json).map(|()| summary)
     }
 
+    /// The directories that messages may name, and that differ between the runs of one bug.
+    fn directories(&self) -> Vec<std::path::PathBuf> {
+        let run = std::path::absolute(self.directory.path()).ok();
+        let system = self.test.spec().map(|spec| spec.folder.clone());
+        run.into_iter().chain(system).collect()
+    }
+
     fn check_suite(&mut self) {
+        let directories = self.directories();
         let (outcome, results) = (&self.recorded.after.suite, &mut self.results);
         results.assertions = suite::assertions(outcome, &results.faults);
         let claims = suite::claims(&self.test.system, &results.assertions);
@@ -157,8 +165,8 @@ impl<'a> Conclusion<'a> {
         for (mut finding, (assertion, violation)) in found.into_iter().zip(violations) {
             finding.time_ns = Some(violation.at_ns);
             // One pattern can match the lines of several bugs.
-            finding.message =
-                (assertion.kind == FORBIDDEN_LOG).then(|| output::normalized(&violation.details));
+            let line = output::without_path_delimiters(&violation.details, &directories);
+            finding.message = (assertion.kind == FORBIDDEN_LOG).then(|| output::normalized(&line));
             finding.node = self
                 .test
                 .all_nodes()
@@ -173,9 +181,10 @@ impl<'a> Conclusion<'a> {
 
     /// Adds the crashes, a corrupt response, and the nodes that did not start.
     fn add_system_errors(&mut self) {
+        let directories = self.directories();
         let (after, results) = (&self.recorded.after, &mut self.results);
         results.ended = crashed(self.recorded);
-        for mut finding in crate::verdict::crashes::of_crashes(&results.ended) {
+        for mut finding in crate::verdict::crashes::of_crashes(&results.ended, &directories) {
             finding.time_ns = finding
                 .node
                 .as_ref()

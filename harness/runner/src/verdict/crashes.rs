@@ -1,5 +1,7 @@
 //! Turns crashes into findings, which are the same in every run of one bug.
 
+use std::path::PathBuf;
+
 use splitbrain_nemesis::process::fatal_message;
 use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::EndedNode;
@@ -10,11 +12,11 @@ use crate::output;
 /// The extensions of source files. They distinguish `log.rs:10` from a host and a port.
 const SOURCE_EXTENSIONS: &str = "c cc cpp cxx h hpp rs go java kt scala erl ex js ts zig";
 
-/// A finding for each distinct crash.
-pub(crate) fn of_crashes(crashed: &[EndedNode]) -> Vec<Finding> {
+/// A finding for each distinct crash. Messages may name the `directories`, which differ between runs.
+pub(crate) fn of_crashes(crashed: &[EndedNode], directories: &[PathBuf]) -> Vec<Finding> {
     let mut groups: Vec<(_, Vec<EndedNode>)> = Vec::new();
     for node in crashed {
-        let identity = (identity(node), location(&node.last_lines));
+        let identity = (identity(node, directories), location(&node.last_lines));
         match groups.iter_mut().find(|(known, _)| *known == identity) {
             Some((_, nodes)) => nodes.push(node.clone()),
             None => groups.push((identity, vec![node.clone()])),
@@ -29,7 +31,7 @@ pub(crate) fn of_crashes(crashed: &[EndedNode]) -> Vec<Finding> {
 }
 
 /// How a node exited, and its panic or exception without the numbers, which differ between runs.
-fn identity(node: &EndedNode) -> String {
+fn identity(node: &EndedNode, directories: &[PathBuf]) -> String {
     let verb = ["exited ", "was killed "]
         .iter()
         .find_map(|verb| node.how.find(verb));
@@ -37,6 +39,7 @@ fn identity(node: &EndedNode) -> String {
     let Some(message) = fatal_message(&node.last_lines).or_else(|| final_error(&node.last_lines)) else {
         return how.to_owned();
     };
+    let message = output::without_path_delimiters(&message, directories);
     format!("{how}: {}", output::normalized(&message))
 }
 
@@ -146,12 +149,13 @@ mod tests {
 
     #[test]
     fn crashes_differ_by_their_messages_but_not_by_their_numbers() {
-        let findings = of_crashes(&[
+        let crashed = [
             crash("n1", "panic: index 17 is past 0x1f"),
             crash("n2", "panic: empty batch"),
             crash("n3", "panic: index 4 is past 0x2"),
             crash("n4", "compacted the log"),
-        ]);
+        ];
+        let findings = of_crashes(&crashed, &[]);
         let anomalies: Vec<_> = findings.iter().map(|it| it.anomaly.as_deref().unwrap()).collect();
         assert_eq!(
             anomalies,
