@@ -174,6 +174,10 @@ impl<'a> Conclusion<'a> {
                 .find(|node| *node == violation.place);
             results.assessment.findings.push(finding);
         }
+        results
+            .assessment
+            .findings
+            .extend_from_slice(&outcome.dropped_lines);
         results.claims.extend(claims);
         let errors = &mut results.assessment.errors;
         errors.extend(outcome.error.clone().filter(|it| !errors.contains(it)));

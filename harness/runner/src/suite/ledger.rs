@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 use splitbrain_drivers::secrets::redact;
 use splitbrain_reports::assertions::{Assertion, Status, Violation};
+use splitbrain_reports::assessment::{Finding, FindingKind};
 
 use crate::output::normalized;
 
@@ -16,7 +17,7 @@ const REACHABLE: &str = "reachable";
 /// The limits on what programs can make a run keep.
 const ASSERTIONS_MAX: usize = 20_000;
 const DOUBTS_MAX: usize = 5;
-const LINES_MAX: usize = 10;
+const LINES_MAX: usize = 100;
 const NAME_CHARS_MAX: usize = 500;
 pub(super) const DETAILS_CHARS_MAX: usize = 4_000;
 
@@ -26,6 +27,9 @@ pub(crate) struct Outcome {
     pub(crate) assertions: Vec<Assertion>,
     /// A copy of a forbidden pattern for each further line that differs from the earlier ones in more than numbers.
     pub(crate) other_lines: Vec<Assertion>,
+    /// An unconfirmed finding for each pattern with too many such lines. It keeps a campaign from passing although all
+    /// reported lines are known.
+    pub(crate) dropped_lines: Vec<Finding>,
     /// When each `sometimes` or `reachable` assertion first held, and its title.
     pub(crate) satisfied: Vec<(u64, String)>,
     /// Why the suite may have missed a violation, a sentence each.
@@ -109,8 +113,15 @@ impl Ledger {
     pub(super) fn forbid(&mut self, pattern: &str, line: &str, violation: &dyn Fn() -> Violation) {
         self.fail(FORBIDDEN_LOG, pattern, violation);
         let lines = self.lines.entry(pattern.to_owned()).or_default();
-        let is_new = self.excuse.is_none() && lines.len() < LINES_MAX && lines.insert(normalized(line));
-        if is_new && lines.len() > 1 {
+        let is_new = self.excuse.is_none() && lines.len() <= LINES_MAX && lines.insert(normalized(line));
+        if is_new && lines.len() > LINES_MAX {
+            let title = self.entry(FORBIDDEN_LOG, pattern).title();
+            let summary =
+                format!("{title} matches more than {LINES_MAX} distinct lines; use a narrower pattern");
+            let mut finding = Finding::new(FindingKind::Assertion, &title, "within the line limit", summary);
+            finding.mark_unconfirmed("the unreported lines may be other bugs");
+            self.outcome.dropped_lines.push(finding);
+        } else if is_new && lines.len() > 1 {
             let mut other = self.entry(FORBIDDEN_LOG, pattern).clone();
             other.violation = Some(violation());
             self.outcome.other_lines.push(other);
@@ -308,5 +319,21 @@ mod tests {
             .chain(&ledger.outcome.other_lines);
         let lines = Vec::from_iter(all.map(|it| it.violation.as_ref().unwrap().details.as_str()));
         assert_eq!(lines, ["ERROR index 1", "ERROR checksum"]);
+    }
+
+    #[test]
+    fn lines_beyond_the_limit_are_one_unconfirmed_finding() {
+        for (lines, dropped) in [(LINES_MAX, 0), (LINES_MAX + 1, 1), (LINES_MAX + 5, 1)] {
+            let mut ledger = Ledger::default();
+            for length in (1..=lines).chain([1]) {
+                ledger.forbid("x", &"x".repeat(length), &Violation::default);
+            }
+            let outcome = ledger.outcome;
+            assert_eq!(
+                (outcome.other_lines.len(), outcome.dropped_lines.len()),
+                (LINES_MAX - 1, dropped)
+            );
+            assert!(outcome.dropped_lines.iter().all(|it| !it.confirmed));
+        }
     }
 }
