@@ -251,6 +251,8 @@ impl Symptom {
     fn may_be_hidden_by(&self, finding: &Finding) -> bool {
         match (self, finding.kind) {
             _ if !finding.confirmed => true,
+            // Each distinct line of a forbidden pattern is a finding. Those beyond the limit are an unconfirmed one.
+            (_, FindingKind::Assertion) if finding.message.is_some() => false,
             (Self::Other { subject, .. }, _) if *subject == finding.subject => true,
             (Self::Other { kind, .. }, FindingKind::Violation) => *kind == FindingKind::Violation,
             (_, kind) => kind != FindingKind::Assertion,
@@ -360,6 +362,22 @@ mod tests {
                 is_always_checked
             );
         }
+    }
+
+    #[test]
+    fn a_forbidden_line_hides_another_only_if_lines_were_dropped() {
+        let line = |text: &str| {
+            let mut finding = samples::findings().remove(1);
+            finding.message = Some(text.to_owned());
+            finding
+        };
+        let symptom = Symptom::of_finding(&line("bad page"));
+        assert_eq!(symptom.replayed(&checked(&[line("slow disk")])), Replay::Clean);
+        let dropped = samples::findings().remove(6);
+        assert_eq!(
+            symptom.replayed(&checked(&[line("slow disk"), dropped])),
+            Replay::Inconclusive
+        );
     }
 
     #[test]
