@@ -17,7 +17,7 @@ use crate::options::TestOptions;
 /// A version command that prints the time changes its output within this period.
 const CLOCK_TICK: Duration = Duration::from_millis(1100);
 
-/// The options of a run that select its programs: the system, its release, and the options that name files.
+/// The options of a run that select its programs and their settings. Any setting may select a program, as an image tag does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Target(Vec<String>);
 
@@ -29,12 +29,17 @@ impl Target {
     /// Separates the target from the other arguments.
     pub(super) fn split(arguments: &[String]) -> (Self, Vec<String>) {
         let selects = |word: &String| {
-            let prefixes = ["--system=", "--upgrade-to=", "--option=program="];
+            let prefixes = ["--system=", "--upgrade-to=", "--option="];
             prefixes.iter().any(|it| word.starts_with(it))
-                || word.starts_with("--option=") && word.contains('/')
         };
         let (target, others) = arguments.iter().cloned().partition(selects);
         (Self(target), others)
+    }
+
+    /// The arguments that it does not set itself. They include the settings that a hunt has chosen.
+    pub(super) fn others(&self, arguments: &[String]) -> Vec<String> {
+        let is_set = |word: &&String| self.0.iter().any(|own| name_of(own) == name_of(word));
+        arguments.iter().filter(|word| !is_set(word)).cloned().collect()
     }
 
     pub(super) fn arguments(&self) -> &[String] {
@@ -67,6 +72,12 @@ impl Target {
     pub(super) fn is_upgrade(&self) -> bool {
         self.0.iter().any(|word| word.starts_with("--upgrade-to="))
     }
+}
+
+/// The flag of an argument, or the name of the setting that it gives.
+fn name_of(word: &str) -> &str {
+    let word = word.strip_prefix("--option=").unwrap_or(word);
+    word.split_once('=').map_or(word, |(name, _)| name)
 }
 
 /// The options in the key of a target, in parentheses, or nothing if it has none.
@@ -189,12 +200,14 @@ impl Builds {
         all
     }
 
-    /// The name of each target with its build.
+    /// The name of each target with its build. A system whose targets share one build is named once.
     pub(super) fn named(&self) -> Vec<(String, &Build)> {
-        let targets = self.targets.iter();
-        let mut named = Vec::from_iter(
-            targets.map(|(key, (system, build))| (format!("{system}{}", suffix_of(key)), build)),
-        );
+        let mut named = Vec::new();
+        for (key, (system, build)) in &self.targets {
+            let is_shared = self.targets.values().all(|it| it.0 != *system || it.1 == *build);
+            let suffix = if is_shared { String::new() } else { suffix_of(key) };
+            named.push((format!("{system}{suffix}"), build));
+        }
         named.sort_by(|one, other| one.0.cmp(&other.0));
         named.dedup();
         named

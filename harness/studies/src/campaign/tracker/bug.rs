@@ -80,14 +80,15 @@ pub(crate) struct Bug {
     /// Whether it was investigated since it appeared or returned.
     pub(super) is_investigated: bool,
 
-    /// The targets that have shown it, or had a build that did.
+    /// The targets that have shown it.
     pub(super) targets: BTreeSet<TargetId>,
     /// The tests in which it occurred.
     pub(super) tests: BTreeSet<String>,
     #[serde(default)]
     pub(super) read_modes: ReadModes,
 
-    bad_builds: Vec<Build>,
+    /// Each build that has shown it, and on which targets. Other settings of that build need not have it.
+    bad_builds: Vec<(Build, BTreeSet<TargetId>)>,
     clean_replays: Vec<CleanReplay>,
     /// For a bug of an earlier release, on how many consecutive nightly runs its tests passed.
     pub(super) quiet_nights: u64,
@@ -177,8 +178,24 @@ impl Bug {
         !self.is_investigated || !self.identity.is_shrunk && !self.identity.faults.is_empty()
     }
 
-    pub(super) fn is_in(&self, build: &Build) -> bool {
-        self.bad_builds.contains(build)
+    pub(super) fn is_in(&self, target: TargetId, build: &Build) -> bool {
+        self.bad_builds
+            .iter()
+            .any(|(bad, targets)| bad == build && targets.contains(&target))
+    }
+
+    /// The `planned` targets whose build has shown it only on targets that no longer have that build, as when a build of
+    /// the main branch becomes the stable one.
+    pub(super) fn inherited_by(&self, planned: &[(TargetId, Build)]) -> BTreeSet<TargetId> {
+        let has_moved = |build: &Build| {
+            self.bad_builds.iter().any(|(bad, _)| bad == build)
+                && !planned.iter().any(|(id, it)| it == build && self.is_in(*id, it))
+        };
+        planned
+            .iter()
+            .filter(|it| has_moved(&it.1))
+            .map(|it| it.0)
+            .collect()
     }
 
     /// Records that the build of a target in this nightly run has the bug.
@@ -197,14 +214,15 @@ impl Bug {
         }
         // These replays missed the bug, unless it was fixed in between.
         for clean in std::mem::take(&mut self.clean_replays) {
-            if clean.build == *build || clean.target == target && !was_fixed {
-                self.count(&clean.reproducer, false);
-            } else if clean.target != target {
+            if clean.target != target {
                 self.clean_replays.push(clean);
+            } else if clean.build == *build || !was_fixed {
+                self.count(&clean.reproducer, false);
             }
         }
-        if !self.is_in(build) {
-            self.bad_builds.push(build.clone());
+        match self.bad_builds.iter().position(|(bad, _)| bad == build) {
+            Some(at) => self.bad_builds[at].1.extend([target]),
+            None => self.bad_builds.push((build.clone(), BTreeSet::from([target]))),
         }
         self.targets.insert(target);
         self.tonight.bad_targets.insert(target);
@@ -226,7 +244,7 @@ impl Bug {
             .push((target, reproducer.to_owned(), outcome));
         match outcome {
             Replay::Failed => self.count(reproducer, true),
-            Replay::Clean if self.is_in(build) => self.count(reproducer, false),
+            Replay::Clean if self.is_in(target, build) => self.count(reproducer, false),
             Replay::Clean => self.clean_replays.push(CleanReplay {
                 target,
                 reproducer: reproducer.to_owned(),

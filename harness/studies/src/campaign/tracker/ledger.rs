@@ -10,7 +10,7 @@ use splitbrain_reports::results::RunVerdict;
 use super::bug::{Bug, State, StoredRun};
 use super::event::{Event, Found, Investigated, Replayed};
 use super::legacy;
-use super::targets::Targets;
+use super::targets::{TargetId, Targets};
 use crate::bugs::{Faults, Occurrence, Replay};
 use crate::campaign::builds::{Builds, Target};
 use crate::campaign::night::Night;
@@ -25,8 +25,8 @@ pub(crate) struct Ledger {
     /// For each test, the builds on which it passed in the latest nightly run that had a pass.
     passed: BTreeMap<String, Vec<Build>>,
     pub(super) targets: Targets,
-    /// The configurations that have been tested.
-    configurations: BTreeSet<String>,
+    /// The targets that have been tested.
+    tested: BTreeSet<TargetId>,
     /// The latest nightly run, if it was abandoned.
     abandoned: Option<String>,
     /// The unconfirmed findings that no unit of the latest nightly run has, a sentence each.
@@ -105,8 +105,9 @@ impl Ledger {
             .clean_records()
             .map(|(unit, _)| (&unit.cell, unit))
             .collect();
-        let tested = Vec::from_iter(tested.into_values().map(|unit| self.configuration_of(unit)));
-        self.configurations.extend(tested);
+        for unit in tested.into_values() {
+            self.tested.insert(self.targets.id(&Target::of(unit).key()));
+        }
     }
 
     /// Nobody has seen the unconfirmed findings of an abandoned run, so the next one reports them too.
@@ -133,12 +134,11 @@ impl Ledger {
         }
     }
 
-    /// A build that has shown a bug has it, even if no run of this nightly run meets it.
+    /// A build that has shown a bug on a target has it, even if this nightly run misses it.
     fn reopen_on_bad_builds(&mut self, context: &Context<'_>) {
         for bug in self.bugs.iter_mut().filter(|it| it.state != State::Quiet) {
-            for (id, target) in self.targets.of_system(&bug.system) {
-                let build = context.builds.of(target);
-                if !context.builds.is_empty() && bug.is_in(&build) {
+            for (id, build) in self.targets.of_system(&bug.system, context.builds) {
+                if !context.builds.is_empty() && bug.is_in(id, &build) {
                     bug.confirm(id, &build, context.name);
                 }
             }
@@ -217,13 +217,13 @@ impl Ledger {
             Some(needs) => bug.identity.explains_shrunk(seen.occurrence, needs, build),
             None => bug.identity.explains(seen.occurrence, build),
         };
-        // Targets and settings that were never tested may have a bug of their own, with the symptom of a known one.
-        let is_tested = unit.is_none_or(|unit| self.configurations.contains(&self.configuration_of(unit)));
+        let target = self.targets.id(&seen.found.reproducer.target.key());
+        // A target that was never tested may have a bug of its own, with the symptom of a known one.
+        let is_tested = unit.is_none() || self.tested.contains(&target);
         let is_candidate = |bug: &Bug| {
             (is_tested || bug.state == State::New) && bug.system == seen.found.system && is_same(bug)
         };
         let test = unit.map(|it| self.test_of(it));
-        let target = self.targets.id(&seen.found.reproducer.target.key());
         let has_test = |bug: &Bug| match &test {
             Some(test) => bug.tests.contains(test),
             None => bug
@@ -321,7 +321,8 @@ impl Ledger {
             context.name.clone_into(&mut bug.last_replayed);
         }
         for bug in &mut self.bugs {
-            let targets = self.targets.affected(&bug.targets);
+            let inherited = bug.inherited_by(&self.targets.of_system(&bug.system, context.builds));
+            let targets = self.targets.affected(&(&bug.targets | &inherited));
             let is_fixed = !targets.is_empty() && targets.iter().all(|it| bug.is_fixed_on(*it));
             if is_fixed && bug.is_open() && !bug.tonight.is_build_bad {
                 (bug.state, bug.fixed_on) = (State::Fixed, Some(context.name.to_owned()));
@@ -332,17 +333,8 @@ impl Ledger {
 
     /// Identifies the test of a unit. Unlike its cell, this stays the same when the system file or the release changes.
     fn test_of(&self, unit: &Unit) -> String {
-        self.hash_of(unit, |option| !option.starts_with("--seed="))
-    }
-
-    /// Identifies the target of a unit and its settings.
-    fn configuration_of(&self, unit: &Unit) -> String {
-        self.hash_of(unit, |option| option.starts_with("--option="))
-    }
-
-    fn hash_of(&self, unit: &Unit, is_included: impl Fn(&str) -> bool) -> String {
         let (target, mut options) = Target::split(&unit.arguments);
-        options.retain(|it| is_included(it.as_str()));
+        options.retain(|it| !it.starts_with("--seed="));
         options.push(format!("{:?}", self.targets.id(&target.key())));
         Unit::id_of(options)
     }

@@ -26,7 +26,7 @@ const FAULT_OPTIONS: [&str; 4] = ["--nemesis=", "--fault-", "--timing=", "--writ
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Reproducer {
-    /// The programs that it was found with.
+    /// The target that it was found with.
     pub(crate) target: Target,
     /// The other options.
     pub(crate) arguments: Vec<String>,
@@ -57,7 +57,7 @@ impl Reproducer {
         let schedule = || schedule_file::to_toml(&test.schedule, &[], test.first_node());
         Ok(Self {
             target: target.clone(),
-            arguments: Target::split(&words).1,
+            arguments: target.others(&words),
             schedule: test.schedule_file.is_some().then(schedule),
             load_ms: test.time_limit.as_millis(),
             rate: FailureRate::default(),
@@ -136,7 +136,7 @@ impl Reproducer {
         let mut command = run_command()?;
         command
             .args(target.arguments())
-            .args(&self.arguments)
+            .args(target.others(&self.arguments))
             .arg("--store")
             .arg(store);
         if let Some(schedule) = &self.schedule {

@@ -1,4 +1,4 @@
-//! Follows the targets of each system across nightly runs, although their paths and releases change.
+//! Follows the targets of each system across nightly runs, although their settings and releases change.
 
 use std::collections::BTreeSet;
 
@@ -76,10 +76,10 @@ impl Targets {
         self.paused = removed;
     }
 
-    /// The targets of a system in the latest plan.
-    pub(super) fn of_system(&self, system: &str) -> Vec<(TargetId, &Target)> {
+    /// The targets of a system in the latest plan, each with its build.
+    pub(super) fn of_system(&self, system: &str, builds: &Builds) -> Vec<(TargetId, Build)> {
         let planned = self.planned.iter().filter(|id| self.known[id.0].system == system);
-        planned.map(|id| (*id, self.target(*id))).collect()
+        planned.map(|id| (*id, builds.of(self.target(*id)))).collect()
     }
 
     /// The ID of a target of the latest plan. Other keys get an ID that is never planned.

@@ -58,16 +58,16 @@ impl Story {
         self.night(Some(build))
     }
 
-    /// Begins a nightly run with one unit for each target, given as the path of its program and its build.
+    /// Begins a nightly run with one unit for each target, given as the value of a setting and its build.
     fn on_targets(&mut self, targets: &[(&str, &str)]) -> &mut Self {
         let (night, events) = self.night(None).nights.last_mut().unwrap();
         let test = night.plan.units[0].arguments.clone();
         night.plan.units.truncate(targets.len());
         night.records.truncate(targets.len());
         let mut builds = serde_json::Map::new();
-        for (unit, (path, build)) in night.plan.units.iter_mut().zip(targets) {
+        for (unit, (value, build)) in night.plan.units.iter_mut().zip(targets) {
             unit.arguments.clone_from(&test);
-            unit.arguments.push(format!("--option=server={path}"));
+            unit.arguments.push(format!("--option=server={value}"));
             unit.nemesis = vec!["kill".to_owned()];
             builds.insert(Target::of(unit).key(), json!(["raft", {"label": build}]));
         }

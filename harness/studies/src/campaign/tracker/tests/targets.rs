@@ -86,3 +86,58 @@ fn the_report_names_the_target_of_each_build() {
         ["raft (server=/1/dev): d1", "raft (server=/1/lts): l1"]
     );
 }
+
+/// A bug on the first of two settings, which share a build.
+fn with_two_settings() -> Story {
+    let mut story = Story::default();
+    story
+        .on_targets(&[("unsafe", "a"), ("safe", "a")])
+        .fail(0, &Symptom::Updates, "kill")
+        .shrink("kill", 4, 4);
+    story
+}
+
+#[test]
+fn a_bug_is_replayed_only_with_the_settings_that_showed_it() {
+    let mut story = with_two_settings();
+    for build in ["a", "b"] {
+        story.on_targets(&[("unsafe", build), ("safe", build)]);
+        assert_eq!(story.replay(Replay::Failed), 1);
+        story.expect(&[State::Open], Exit::Pass);
+    }
+    assert_eq!(story.report("").build_lines(), ["raft: b"]);
+}
+
+#[test]
+fn a_bug_is_fixed_only_if_it_is_fixed_with_each_setting() {
+    let mut story = with_two_settings();
+    story.fail(1, &Symptom::Updates, "kill");
+    for (build, unfixed, state) in [("b", "=safe", State::Open), ("c", "=none", State::Fixed)] {
+        story
+            .on_targets(&[("unsafe", build), ("safe", build)])
+            .replay_by_target(|key| match key.ends_with(unfixed) {
+                true => Replay::Failed,
+                false => Replay::Clean,
+            });
+        story.expect(&[state], Exit::Pass);
+    }
+}
+
+#[test]
+fn a_bug_is_replayed_on_a_target_that_inherits_its_build() {
+    let mut story = with_two_targets(&[1]);
+    story
+        .on_targets(&[("/1/lts", "d1"), ("/1/dev", "d2")])
+        .replay_by_target(|key| match key.ends_with("/lts") {
+            true => Replay::Failed,
+            false => Replay::Clean,
+        });
+    story.expect(&[State::Open], Exit::Pass);
+}
+
+#[test]
+fn a_reproducer_keeps_only_the_settings_that_its_target_lacks() {
+    let (target, _) = Target::split(&["--system=a", "--option=tag=v2"].map(str::to_owned));
+    let words = ["--system=b", "--option=tag=v1", "--option=batch=1", "--seed=1"];
+    assert_eq!(target.others(&words.map(str::to_owned)), words[2..]);
+}
