@@ -258,7 +258,7 @@ fn status(bug: &Bug) -> String {
         _ if !tonight.newly_failing.is_empty() => {
             let tests = Vec::from_iter(tonight.newly_failing.iter().map(String::as_str));
             format!(
-                "It now also fails a test that passed on the previous build: {}.",
+                "It now also fails a test that did not show it before: {}.",
                 tests.join("; ")
             )
         }

@@ -103,8 +103,7 @@ pub(crate) struct Activity {
     pub(crate) runs: u64,
     /// The units among them.
     pub(crate) units: BTreeSet<String>,
-    /// The tests that passed on the previous build and now show it for the first time, and the read modes to which it has
-    /// returned.
+    /// The tests to which it has spread, and the read modes to which it has returned.
     pub(crate) newly_failing: BTreeSet<String>,
     /// The targets on which it is replayed. It is fixed when it is fixed on all of them.
     pub(super) targets: Vec<TargetId>,
@@ -229,7 +228,7 @@ impl Bug {
         (self.quiet_nights, self.tonight.is_build_bad) = (0, true);
     }
 
-    /// Records that an open bug shows in a test that passed on the previous build.
+    /// Records that an open bug shows in a test that did not show it on the previous build.
     pub(super) fn spread_to(&mut self, test: String, night: &str) {
         if self.state == State::Open {
             self.tonight.newly_failing.insert(test);

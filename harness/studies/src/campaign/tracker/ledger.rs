@@ -288,12 +288,12 @@ impl Ledger {
         bug.identity.add(seen.occurrence, seen.needs(), &build);
         context.name.clone_into(&mut bug.last_seen);
         (bug.runs, bug.tonight.runs) = (bug.runs + 1, bug.tonight.runs + 1);
-        if let Some((unit, test)) = unit.zip(test) {
-            bug.tonight.units.insert(unit.id.clone());
-            if bug.tests.insert(test) && last_good.is_some() {
-                let test = format!("{}{}", unit.conditions(), Target::of(unit).suffix());
-                bug.spread_to(test, context.name);
-            }
+        bug.tonight.units.extend(unit.map(|it| it.id.clone()));
+        let is_other_test = test.is_some_and(|test| bug.tests.insert(test));
+        // Another known bug may have kept all tests of a target from passing.
+        if is_other_test && last_good.is_some() || is_other_target && self.targets.has_changed(target) {
+            let test = unit.map_or_else(|| "a replay or a repetition".to_owned(), Unit::conditions);
+            bug.spread_to(test + &seen.found.reproducer.target.suffix(), context.name);
         }
         at
     }

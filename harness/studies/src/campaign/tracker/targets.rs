@@ -29,6 +29,8 @@ struct Known {
     target: Target,
     /// The builds of the two latest nightly runs in which they differed, the older one first.
     builds: Vec<Build>,
+    /// Whether it has replaced another target.
+    is_replacement: bool,
 }
 
 impl Known {
@@ -45,6 +47,7 @@ impl Targets {
             system: system.to_owned(),
             target,
             builds: Vec::new(),
+            is_replacement: false,
         }));
         let unchanged = Vec::from_iter(all.iter().map(|new| {
             let is_same = |old: &Known| old.system == new.system && old.target == new.target;
@@ -66,6 +69,7 @@ impl Targets {
                 TargetId(self.known.len() - 1)
             });
             let (known, build) = (&mut self.known[id.0], builds.of(&new.target));
+            known.is_replacement |= known.target != new.target;
             known.target.clone_from(&new.target);
             if known.builds.last() != Some(&build) {
                 known.builds = known.builds.pop().into_iter().chain([build]).collect();
@@ -97,6 +101,13 @@ impl Targets {
     /// The build of a target before its current one.
     pub(super) fn previous_build(&self, id: TargetId) -> Option<&Build> {
         self.known.get(id.0)?.builds.iter().rev().nth(1)
+    }
+
+    /// Whether a target had another build or other settings before.
+    pub(super) fn has_changed(&self, id: TargetId) -> bool {
+        self.known
+            .get(id.0)
+            .is_some_and(|it| it.is_replacement || it.builds.len() > 1)
     }
 
     /// The planned targets that may have a bug. If one that has `shown` it was removed without a replacement, any other

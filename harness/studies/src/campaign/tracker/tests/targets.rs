@@ -141,3 +141,19 @@ fn a_reproducer_keeps_only_the_settings_that_its_target_lacks() {
     let words = ["--system=b", "--option=tag=v1", "--option=batch=1", "--seed=1"];
     assert_eq!(target.others(&words.map(str::to_owned)), words[2..]);
 }
+
+#[test]
+fn a_known_bug_fails_the_gate_on_a_changed_target_that_has_never_passed() {
+    for (changed, exit) in [
+        (("safe", "a"), Exit::Pass),
+        (("safe", "b"), Exit::Violation),
+        (("fast", "a"), Exit::Violation),
+    ] {
+        let mut story = with_two_settings();
+        story.fail(1, &crash("panicked: a"), "");
+        story
+            .on_targets(&[("unsafe", "a"), changed])
+            .fail(1, &Symptom::Updates, "kill");
+        story.expect(&[State::Open, State::Open], exit);
+    }
+}
