@@ -115,10 +115,9 @@ fn a_bug_is_followed_across_the_builds_of_one_day() {
         &workspace,
         "loss alarm",
         "--build c5 --known-issues known.toml",
-        0,
+        1,
     );
     assert_eq!(states(&back), ["open", "regressed"]);
-    workspace.expect("campaign status nights/store/nights.sqlite --fail-on new", 1);
 }
 
 #[test]

@@ -66,7 +66,7 @@ pub(crate) struct Entry {
     /// Whether it is open, and this nightly run should have shown that it is present or fixed, but did neither.
     #[serde(skip)]
     pub(crate) is_undecided: bool,
-    /// Whether a test that passed on the previous build shows it. That may be a second bug with the same symptom.
+    /// Whether it has spread or regressed. That may be a second bug with the same symptom.
     #[serde(skip)]
     pub(crate) has_spread: bool,
     /// Whether its known issue has expired, which makes it count as new.
@@ -112,7 +112,7 @@ impl Entry {
             is_newly_fixed: bug.state == State::Fixed && bug.fixed_on.as_deref() == Some(night),
             is_present: bug.tonight.is_build_bad,
             is_undecided: false,
-            has_spread: !bug.tonight.newly_failing.is_empty(),
+            has_spread: bug.state == State::Regressed || !bug.tonight.newly_failing.is_empty(),
             has_expired: false,
             verdict: bug.identity.symptom.verdict(),
             system_error: bug.identity.symptom.system_error(),

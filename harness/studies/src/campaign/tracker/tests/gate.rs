@@ -37,6 +37,11 @@ fn a_known_issue_passes_every_gate_until_it_expires_or_is_fixed() {
     );
     story.on("fix").replay(Replay::Clean);
     assert!(story.report(&file).notes[0].contains("is no longer open"));
+    let file = file.replace("2026-01-02", "2026-12-31");
+    for exit in [Exit::Violation, Exit::Pass] {
+        story.on("revert").replay(Replay::Failed);
+        assert_eq!(story.report(&file).exit(FailOn::New).unwrap(), exit);
+    }
 }
 
 #[test]
