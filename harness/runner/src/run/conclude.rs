@@ -178,6 +178,16 @@ impl<'a> Conclusion<'a> {
             .assessment
             .findings
             .extend_from_slice(&outcome.dropped_lines);
+        if self.test.stop_on_violation && failed.iter().any(|it| it.violation.is_some()) {
+            // Such a run does not show that another bug is fixed.
+            let detail = "--stop-on-violation ends the load at the first failed assertion or forbidden line";
+            let gap = Gap::new(
+                "stopped-early",
+                detail,
+                Some("run the test without that option".to_owned()),
+            );
+            results.assessment.gaps.push(gap);
+        }
         results.claims.extend(claims);
         let errors = &mut results.assessment.errors;
         errors.extend(outcome.error.clone().filter(|it| !errors.contains(it)));
