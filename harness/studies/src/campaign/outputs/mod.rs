@@ -18,10 +18,12 @@ use super::sightings::Sighting;
 
 /// A unit in a line, without what it came to.
 pub(super) fn title(unit: &Unit) -> String {
+    // The settings of a mutant come from its recipe.
+    let suffix = unit.mutant.is_none().then(|| Target::of(unit).suffix());
     format!(
         "{}{}: {}, seed {}",
         unit.subject(),
-        Target::of(unit).suffix(),
+        suffix.unwrap_or_default(),
         unit.conditions(),
         unit.seed
     )
