@@ -105,7 +105,14 @@ impl Field {
                         system.name()
                     )));
                 }
-                asked_for.kinds.iter().map(|kind| (*kind, 1)).collect()
+                let has_upgrade =
+                    possible.contains(&FaultKind::Upgrade) && !asked_for.kinds.contains(&FaultKind::Upgrade);
+                let kinds = asked_for
+                    .kinds
+                    .iter()
+                    .copied()
+                    .chain(has_upgrade.then_some(FaultKind::Upgrade));
+                kinds.map(|kind| (kind, 1)).collect()
             }
         };
         let mut workloads = Vec::new();
