@@ -52,7 +52,13 @@ impl Effort {
             totals.interrupted_seconds += duration.as_secs_f64();
         }
         let has_served = results.ops.ok as f64 >= SUCCESSES_MIN * results.ops.total as f64;
-        if is_complete && has_served && results.faults.iter().any(|fault| fault.proven) {
+        if is_complete
+            && has_served
+            && results
+                .faults
+                .iter()
+                .any(|fault| fault.proven && fault.rejection.is_none())
+        {
             totals.effective_runs += 1;
             totals.effective_seconds += duration.as_secs_f64();
         }

@@ -59,7 +59,8 @@ fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omi
         true => "Select one with --workload",
         false => "Raise --budget, or use --workload",
     };
-    let workloads = workloads.map(|names| format!("Workloads without a run: {}. {fix}.", names.join(", ")));
+    let workloads =
+        workloads.map(|names| format!("Workloads without a complete run: {}. {fix}.", names.join(", ")));
     let followers = search.routes_requests().then(|| {
         "The driver routes its requests, so a follower that was out of service only between two episodes was not detected.".to_owned()
     });

@@ -14,6 +14,10 @@ use crate::verdict::evidence::{DATA_ON_DISK, OF_CONFIGURATION};
 pub(super) struct Untested {
     /// The read modes without a decided claim in a complete run.
     pub(super) read_modes: Vec<&'static str>,
+    /// The workloads that the user has named, and that no complete run has had.
+    pub(super) workloads: Vec<&'static str>,
+    /// Why disk faults could not affect the data of a run.
+    off_disk: Option<String>,
     /// The types of fault that took effect in no complete run.
     kinds: Vec<FaultKind>,
     /// Those that the user has named.
@@ -35,8 +39,8 @@ impl Untested {
             read_modes,
             kinds,
             requested,
-            conditions: BTreeMap::new(),
             is_partial,
+            ..Self::default()
         }
     }
 
@@ -47,7 +51,7 @@ impl Untested {
             .filter(|kind| self.requested.contains(kind))
     }
 
-    pub(super) fn learn(&mut self, results: &RunResults, is_complete: bool) {
+    pub(super) fn learn(&mut self, results: &RunResults, workload: Option<&str>, is_complete: bool) {
         if !is_complete {
             return;
         }
@@ -74,15 +78,18 @@ impl Untested {
             .filter(|it| it.verdict != ClaimVerdict::Unknown);
         let decided = BTreeSet::from_iter(decided.flat_map(|it| it.read_mode.split(" + ")));
         self.read_modes.retain(|mode| !decided.contains(mode));
-        let is_off_disk = results
+        let off_disk = results
             .evidence
             .iter()
-            .any(|it| it.name == DATA_ON_DISK && !it.met);
+            .find(|it| it.name == DATA_ON_DISK && !it.met);
+        let is_off_disk = off_disk.is_some();
+        self.off_disk = off_disk.map(|it| it.detail.clone()).or(self.off_disk.take());
+        self.workloads.retain(|name| Some(*name) != workload);
         let took_effect = |kind: FaultKind| {
             results
                 .faults
                 .iter()
-                .any(|it| it.kind == kind.name() && it.proven)
+                .any(|it| it.kind == kind.name() && it.proven && it.rejection.is_none())
         };
         self.kinds
             .retain(|kind| !took_effect(*kind) || is_off_disk && kind.needs().contains(&Facility::Disks));
@@ -93,6 +100,7 @@ impl Untested {
         let of_names = [
             ("read mode", &self.read_modes, "read-mode"),
             ("fault", &kinds, "nemesis"),
+            ("workload", &self.workloads, "workload"),
         ];
         let of_names = of_names
             .into_iter()
@@ -105,10 +113,17 @@ impl Untested {
                 Some(fix),
             )
         });
+        let needs_disks = self
+            .requested_kinds()
+            .any(|kind| kind.needs().contains(&Facility::Disks));
+        let off_disk = self.off_disk.iter().filter(|_| needs_disks && !self.is_partial);
+        let off_disk = off_disk
+            .map(|detail| Gap::new(UNFINISHED, format!("In a run with disk faults, {detail}."), None));
         self.conditions
             .values()
             .flatten()
             .cloned()
+            .chain(off_disk)
             .chain(of_names)
             .collect()
     }
@@ -157,12 +172,14 @@ mod tests {
     fn a_gap_stays_open_until_a_complete_run_closes_it() {
         use FaultKind::{Kill, Pause, Power};
         let mut untested = Untested::new(vec!["a", "b"], vec![Kill, Pause, Power], vec![Kill, Power], false);
+        untested.workloads = vec!["set"];
         let mut gaps_after = |results: RunResults, is_complete| {
-            untested.learn(&results, is_complete);
+            untested.learn(&results, Some("set"), is_complete);
             Vec::from_iter(untested.gaps().into_iter().map(|it| it.detail)).join(" ")
         };
         let terms = |met| (OF_CONFIGURATION[0], met);
-        assert!(gaps_after(run("a", Kill, terms(true)), false).contains("a or b"));
+        let gaps = gaps_after(run("a", Kill, terms(true)), false);
+        assert!(gaps.contains("a or b") && gaps.contains("workload set"), "{gaps}");
         let gaps = gaps_after(run("a", Kill, terms(false)), true);
         assert!(
             ["every run", "mode b;", "fault power;"]
@@ -171,6 +188,9 @@ mod tests {
             "{gaps}"
         );
         assert!(gaps_after(run("b", Power, (DATA_ON_DISK, false)), true).contains("fault power;"));
+        let mut rejected = run("b", Power, terms(true));
+        rejected.faults[0].rejection = Some(String::new());
+        assert!(gaps_after(rejected, true).contains("fault power;"));
         assert_eq!(gaps_after(run("b", Power, terms(true)), true), "");
         assert_eq!(gaps_after(run("b", Power, terms(false)), true), "");
         assert_eq!(

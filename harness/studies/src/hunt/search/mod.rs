@@ -107,7 +107,7 @@ pub(super) struct Search<'a> {
     only_surveys: bool,
     /// The selected strategies of which no run has injected a fault yet.
     pub(super) untried: Vec<&'static str>,
-    /// The workloads of which no run has been checked yet.
+    /// The workloads without a complete run.
     pub(super) untested_workloads: Vec<&'static str>,
     stalls: Stalls<Trial>,
     pub(super) starts: Starts,
@@ -176,6 +176,8 @@ impl<'a> Search<'a> {
             requested,
             is_partial,
         );
+        let named = field.workloads.iter().filter(|_| !options.workload.is_empty());
+        field.untested.workloads = named.map(|it| it.name).collect();
         let selected = turns.iter().filter(|_| !options.strategy.is_empty());
         let needs_faults =
             !field.kinds.is_empty() && turns.iter().any(|it| !matches!(it, Strategy::Contention));

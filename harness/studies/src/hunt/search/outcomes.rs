@@ -96,8 +96,6 @@ impl Search<'_> {
         let is_decided = |claim: &Claim| claim.verdict != ClaimVerdict::Unknown;
         let is_checked = results.verdict != RunVerdict::HarnessError && results.claims.iter().any(is_decided);
         self.record.runs += u64::from(is_checked);
-        self.untested_workloads
-            .retain(|name| !is_checked || Some(*name) != trial.workload());
         self.record.load_seconds += results.load_seconds;
         self.record.faults += results.faults.len() as u64;
         self.record.ops += results.ops.ok;
@@ -115,7 +113,9 @@ impl Search<'_> {
         let is_effective = is_complete && is_checked && !has_lost_service;
         self.effort
             .add(&trial.strategy, child.duration, results, is_effective);
-        self.field.untested.learn(results, is_effective);
+        self.field.untested.learn(results, trial.workload(), is_effective);
+        self.untested_workloads
+            .retain(|name| !is_effective || Some(*name) != trial.workload());
         self.stalls.learn(&fitted, results);
         if let Some(rate) = throttle::rate(&fitted, &self.field).filter(|_| !results.interrupted) {
             self.field.throttle.learn(rate, results);
