@@ -95,7 +95,8 @@ impl Search<'_> {
         // A run in which no claim was decided has tested nothing.
         let is_decided = |claim: &Claim| claim.verdict != ClaimVerdict::Unknown;
         let is_checked = results.verdict != RunVerdict::HarnessError && results.claims.iter().any(is_decided);
-        self.record.runs += u64::from(is_checked);
+        self.record.runs +=
+            u64::from(is_checked || has_worked(results) && results.error_of_system().is_some());
         self.record.load_seconds += results.load_seconds;
         self.record.faults += results.faults.len() as u64;
         self.record.ops += results.ops.ok;
@@ -117,7 +118,14 @@ impl Search<'_> {
         self.untested_workloads
             .retain(|name| !is_effective || Some(*name) != trial.workload());
         self.stalls.learn(&fitted, results);
-        if let Some(rate) = throttle::rate(&fitted, &self.field).filter(|_| !results.interrupted) {
+        // A starved accelerated run fails its requests at any rate.
+        let is_starved = results
+            .evidence
+            .iter()
+            .any(|it| it.name == "speed-sustained" && !it.met);
+        if let Some(rate) =
+            throttle::rate(&fitted, &self.field).filter(|_| !results.interrupted && !is_starved)
+        {
             self.field.throttle.learn(rate, results);
         }
         let (coverage, file_events) = RunFolder::open(&run)
