@@ -13,7 +13,7 @@
 use std::fmt;
 
 use splitbrain_reports::assertions::SATISFIED;
-use splitbrain_reports::assessment::{Finding, FindingKind};
+use splitbrain_reports::assessment::{Finding, FindingKind, MissedWrites};
 use splitbrain_reports::results::{Claim, RunResults, RunVerdict};
 
 use super::target::{Target, broken};
@@ -29,6 +29,8 @@ pub(super) enum Bug {
     Updates,
     /// Any of these failures.
     Shown(Vec<Target>),
+    /// This bug, in a run whose missed writes did not all survive. Stale reads alone may be another bug.
+    Loss(Box<Bug>),
     /// This crash, at this source line.
     Crash(Target, String),
 }
@@ -104,6 +106,9 @@ impl Bug {
     /// Whether a run shows it, also as a stale read instead of a lost write, or the reverse. The history of a run that
     /// stops early often does not distinguish them.
     pub(super) fn resembles(&self, results: &RunResults) -> bool {
+        if let Self::Loss(bug) = self {
+            return may_have_loss(results) && bug.resembles(results);
+        }
         let Self::Shown(targets) = self else {
             return self.is_in(results);
         };
@@ -118,16 +123,33 @@ impl Bug {
         self.is_in(results) || Self::Shown(swapped.collect()).is_in(results)
     }
 
+    /// The same, restricted to runs that may lose writes if the `original` did.
+    pub(super) fn keeping_loss(self, original: &RunResults) -> Self {
+        let mut findings = original.assessment.confirmed();
+        match self {
+            Self::Shown(_)
+                if findings.any(|it| it.missed_writes == Some(MissedWrites::Lost) && self.explains(it)) =>
+            {
+                Self::Loss(Box::new(self))
+            }
+            _ => self,
+        }
+    }
+
     /// The same for any kind of violation.
     pub(super) fn of_any_kind(&self) -> Self {
         match self {
             Self::Planted | Self::Updates | Self::Crash(..) => self.clone(),
+            Self::Loss(bug) => Self::Loss(Box::new(bug.of_any_kind())),
             Self::Shown(targets) => Self::Shown(targets.iter().map(Target::of_any_kind).collect()),
         }
     }
 
     /// The failure by which a run shows it, that of its counterexample first.
     pub(super) fn shown_in(&self, results: &RunResults) -> Option<Target> {
+        if let Self::Loss(bug) = self {
+            return bug.shown_in(results).filter(|_| may_have_loss(results));
+        }
         if let Self::Crash(target, _) = self {
             return results
                 .assessment
@@ -136,7 +158,7 @@ impl Bug {
                 .then(|| target.clone());
         }
         let shows = |claim: &&Claim| match self {
-            Self::Crash(..) => false,
+            Self::Crash(..) | Self::Loss(_) => false,
             Self::Planted => !claim.claim_overridden,
             Self::Updates => !claim.claim_overridden && is_of_updates(claim, results),
             Self::Shown(targets) => targets.iter().any(|target| target.covers(&Target::of(claim))),
@@ -154,6 +176,7 @@ impl Bug {
         match self {
             Self::Planted => finding.kind.verdict() == RunVerdict::Violation,
             Self::Updates => finding.kind == FindingKind::Violation,
+            Self::Loss(bug) => bug.explains(finding),
             Self::Shown(_) => self.lists(&Target::of_finding(finding)),
             Self::Crash(target, location) => {
                 *target == Target::of_finding(finding) && finding.location.as_ref() == Some(location)
@@ -167,12 +190,20 @@ impl Bug {
     }
 }
 
+fn may_have_loss(results: &RunResults) -> bool {
+    results
+        .assessment
+        .confirmed()
+        .any(|it| it.missed_writes != Some(MissedWrites::Survived))
+}
+
 impl fmt::Display for Bug {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Planted => f.write_str("any violation, because the run has a mutant"),
             Self::Updates => f.write_str("wrong responses to updates, in any read mode"),
             Self::Crash(target, location) => write!(f, "{target} at {location}"),
+            Self::Loss(bug) => bug.fmt(f),
             Self::Shown(targets) => {
                 let targets: Vec<String> = targets.iter().map(Target::to_string).collect();
                 f.write_str(&targets.join(" or "))
@@ -188,6 +219,19 @@ mod tests {
         let findings = crate::samples::findings();
         let assertion = crate::samples::run(&findings[1..2]);
         assert!(!Bug::all(&crate::samples::run(&findings[..2]), false)[0].is_in(&assertion));
+    }
+
+    #[test]
+    fn stale_reads_do_not_stand_for_lost_writes() {
+        let run = |missed_writes| {
+            let mut finding = Finding::new(FindingKind::Violation, "log", "linearizable", "");
+            (finding.anomaly, finding.missed_writes) = (Some("stale-read".to_owned()), missed_writes);
+            crate::samples::run(&[finding])
+        };
+        let runs = [Some(MissedWrites::Lost), None, Some(MissedWrites::Survived)].map(run);
+        let bug = Bug::Shown(Target::all(&runs[0])).keeping_loss(&runs[0]);
+        assert_eq!(runs.each_ref().map(|it| bug.is_in(it)), [true, true, false]);
+        assert!(!bug.of_any_kind().resembles(&runs[2]));
     }
 
     #[test]

@@ -304,6 +304,11 @@ fn measure(
     let mut bugs = sought(options, stored).map_err(Stop::Failed)?;
     if options.any_anomaly {
         bugs = bugs.iter().map(Bug::of_any_kind).collect();
+    } else {
+        bugs = bugs
+            .into_iter()
+            .map(|bug| bug.keeping_loss(&stored.results))
+            .collect();
     }
     start::choose(&start::candidates(stored, options.same_nodes), &bugs, bench)
 }
