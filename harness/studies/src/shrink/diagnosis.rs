@@ -2,6 +2,8 @@
 
 use std::num::NonZeroU32;
 
+use splitbrain_reports::assessment::FindingKind;
+
 use super::setup::Setup;
 use super::stored::Stored;
 use super::target::Target;
@@ -31,13 +33,23 @@ pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
     let named = cause::named_faults(&cause::stored(&run), &stored.results);
     let is_named = |place: &usize| named.iter().any(|fault| fault.id == schedule.events[*place].id);
     let places = Vec::from_iter((0..schedule.events.len()).filter(is_named));
+    let has_lost_service = stored
+        .results
+        .assessment
+        .confirmed()
+        .any(|it| it.kind == FindingKind::Liveness);
     let seen_ms = Target::all(&stored.results)
         .first()
         .and_then(|it| it.seen_ms(&stored.results, schedule));
-    of(&Setup::new(&stored.test, schedule.clone()), &places, seen_ms)
+    of(
+        &Setup::new(&stored.test, schedule.clone()),
+        &places,
+        seen_ms,
+        has_lost_service,
+    )
 }
 
-fn of(whole: &Setup, named: &[usize], seen_ms: Option<u64>) -> Vec<(String, Setup)> {
+fn of(whole: &Setup, named: &[usize], seen_ms: Option<u64>, has_lost_service: bool) -> Vec<(String, Setup)> {
     let (timeline, rest_ms) = (whole.timeline(), whole.stretched_ms(REST_MS));
     let is_shorter =
         |less: &Timeline| 10 * less.time_limit.as_millis() <= 9 * timeline.time_limit.as_millis();
@@ -47,7 +59,12 @@ fn of(whole: &Setup, named: &[usize], seen_ms: Option<u64>) -> Vec<(String, Setu
         gap_ms: rest_ms,
         tail_ms: rest_ms,
     };
-    for place in named.iter().rev().filter(|_| named.len() > 1) {
+    // The summary of a loss of service begins at its likely cause, and that of any other anomaly ends there.
+    let mut likely = named.to_vec();
+    if !has_lost_service {
+        likely.reverse();
+    }
+    for place in likely.iter().filter(|_| named.len() > 1) {
         let alone = timeline
             .only(&[*place])
             .closed_up(quiet)
@@ -89,7 +106,7 @@ mod tests {
         let command = "splitbrain run --nemesis partition,kill --time-limit 60s --seed 9";
         let test = configure(TestOptions::from_command(command).unwrap()).unwrap();
         let (whole, fault) = (Setup::new(&test, test.schedule.clone()), &test.schedule.events[2]);
-        let candidates = of(&whole, &[2], Some(fault.stop_ms));
+        let candidates = of(&whole, &[2], Some(fault.stop_ms), false);
         let [once, repeated, prefix] = [0, 1, 2].map(|at| candidates[at].1.test());
         assert_eq!([once, repeated].map(|it| it.schedule.events.len()), [1, 4]);
         assert_eq!(
@@ -100,8 +117,8 @@ mod tests {
             (fault.variant, fault.duration())
         );
         assert!(prefix.time_limit.as_millis() <= fault.stop_ms + 1_100);
-        assert!(of(&whole, &[], None).is_empty());
-        let several = of(&whole, &[1, 2], None);
+        assert!(of(&whole, &[], None, false).is_empty());
+        let several = of(&whole, &[1, 2], None, false);
         let variants =
             |at: usize| Vec::from_iter(several[at].1.test().schedule.events.iter().map(|it| it.variant));
         assert_eq!(

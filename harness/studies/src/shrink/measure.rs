@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use splitbrain_reports::assessment::FindingKind;
+
 use super::bug::Bug;
 use super::player::Stop;
 use super::record::Step;
@@ -70,9 +72,17 @@ impl Bench {
             _ => None,
         };
         // The budget may have ended the measurement early.
-        let is_enough = |tally: Tally| goal == Goal::Rate || tally.failed == tally.of && tally.of >= MEASURED;
+        // Each loss of service takes the whole recovery time, so a usual budget allows only one or two.
+        let is_enough = |Measured { tally, best, .. }: &Measured| {
+            let is_slow = best
+                .results
+                .assessment
+                .confirmed()
+                .any(|it| it.kind == FindingKind::Liveness);
+            goal == Goal::Rate || tally.failed == tally.of && (tally.of >= MEASURED || is_slow)
+        };
         let chosen = match chosen {
-            Some(weak) if !is_enough(weak.tally) => {
+            Some(weak) if !is_enough(&weak) => {
                 failed.push(weak.best);
                 None
             }
