@@ -44,8 +44,8 @@ const SCHEDULE_FILE: &str = "schedule.toml";
 struct Extras {
     /// The outcomes of `repro`.
     attempts: Vec<Attempt>,
-    /// How many of `shrink`'s confirmation runs failed, and their number.
-    confirmed: Option<(u64, u64)>,
+    /// How often the runs of `shrink` failed, as a sentence.
+    shrinking: Option<String>,
     files: Vec<StoredFile>,
     cause: Cause,
     /// The end of the event log up to the anomaly.
@@ -81,7 +81,9 @@ pub fn write(folder: &RunFolder) -> Result<PathBuf> {
         log: log_before(folder, &results, cause.anomaly_ns),
         cause,
         attempts: Attempt::all(folder, &results),
-        confirmed: confirmed(folder),
+        shrinking: fs::read(folder.path().join("shrunk.json"))
+            .ok()
+            .and_then(|text| shrinking(&parse_json(&text)?)),
         are_original: stored.is_some(),
         files: stored.unwrap_or_else(|| system_files::collect(&test)),
     };
@@ -112,12 +114,20 @@ fn log_before(folder: &RunFolder, results: &RunResults, anomaly_ns: Option<u64>)
     last.into()
 }
 
-fn confirmed(folder: &RunFolder) -> Option<(u64, u64)> {
-    let text = fs::read(folder.path().join("shrunk.json")).ok()?;
-    let shrunk: serde_json::Value = parse_json(&text)?;
-    let again = &shrunk["again"];
-    Some((again["failed"].as_u64()?, again["of"].as_u64()?))
-        .filter(|(_, runs)| *runs > 0 && shrunk["is_smaller"] != false && shrunk["is_unconfirmed"] != true)
+fn shrinking(shrunk: &serde_json::Value) -> Option<String> {
+    let (failed, runs) = (
+        shrunk["again"]["failed"].as_u64()?,
+        shrunk["again"]["of"].as_u64().filter(|runs| *runs > 0)?,
+    );
+    Some(if shrunk["is_smaller"] == false {
+        format!("It failed again in {failed} of {runs} repetitions. ")
+    } else if shrunk["is_unconfirmed"] == true {
+        format!(
+            "The minimized test failed in {failed} of the {runs} runs that selected it, so it may fail less often. "
+        )
+    } else {
+        format!("After it was minimized, the test failed in {failed} of {runs} further runs. ")
+    })
 }
 
 fn report(test: &Test, results: &RunResults, claim: &Claim, extras: &Extras) -> String {
@@ -333,13 +343,7 @@ fn setting(test: &Test, results: &RunResults) -> String {
 }
 
 fn how_often(extras: &Extras) -> String {
-    let mut text = String::new();
-    if let Some((failed, runs)) = extras.confirmed {
-        let _ = write!(
-            text,
-            "After it was minimized, the test failed in {failed} of {runs} further runs. "
-        );
-    }
+    let mut text = extras.shrinking.clone().unwrap_or_default();
     let attempts = || extras.attempts.iter();
     let with = |verdict| attempts().filter(|attempt| attempt.verdict == verdict).count();
     let (all, passed) = (extras.attempts.len(), with(RunVerdict::Pass));
@@ -385,7 +389,7 @@ fn again(test: &Test) -> String {
         false => format!(" Ask the reporter for {}.", files.join(", ")),
     };
     format!(
-        "Run this command with Splitbrain {}. It needs one Linux machine and no root privileges.\n\n{}\n\nIt starts the \
+        "Run this command with Splitbrain {}. It needs one Linux machine, and for disk faults access to /dev/fuse.\n\n{}\n\nIt starts the \
          nodes, repeats the load and the faults, and writes an HTML report with a timeline of the operations. The seed \
          determines the requests and the fault schedule but not the timing of processes, so it may take several runs.{attached}",
         test.splitbrain,
@@ -538,7 +542,7 @@ mod tests {
                 attempt(RunVerdict::Pass, false),
                 attempt(RunVerdict::Unknown, false),
             ],
-            confirmed: Some((5, 6)),
+            shrinking: shrinking(&serde_json::json!({"again": {"failed": 5, "of": 6}})),
             cause: Cause::default(),
             log: Vec::new(),
             files: Vec::new(),
