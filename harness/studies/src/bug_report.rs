@@ -54,7 +54,7 @@ struct Extras {
     are_original: bool,
 }
 
-/// Writes the report of a run that violated a claim into its directory.
+/// Writes the report of a run with a finding into its directory.
 ///
 /// # Errors
 /// If the run has no violation, or its files cannot be read or written.
@@ -63,12 +63,13 @@ pub fn write(folder: &RunFolder) -> Result<PathBuf> {
     let broken = || (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
     let mode = results.counterexample.as_ref().map(|example| &example.read_mode);
     let claim = broken().find(|claim| Some(&claim.read_mode) == mode);
-    let Some(claim) = claim.or_else(|| broken().next()) else {
+    let claim = claim.or_else(|| broken().next());
+    if claim.is_none() && results.assessment.confirmed().next().is_none() {
         return Err(Failure::Input(format!(
-            "{} has no violation, so there is nothing to report",
+            "{} has no violation and no crash, so there is nothing to report",
             folder.path().display()
         )));
-    };
+    }
     let stored = system_files::stored(folder);
     // Earlier releases stored no explanation.
     if !folder.cause().exists()
@@ -130,20 +131,27 @@ fn shrinking(shrunk: &serde_json::Value) -> Option<String> {
     })
 }
 
-fn report(test: &Test, results: &RunResults, claim: &Claim, extras: &Extras) -> String {
+fn report(test: &Test, results: &RunResults, claim: Option<&Claim>, extras: &Extras) -> String {
     // A violation that is found by querying the nodes, such as a failure to recover, has no counterexample.
     let example = results.counterexample.as_ref();
-    let assertion = results.assertions.iter().find(|it| it.title() == claim.read_mode);
-    let reason = match assertion {
-        Some(assertion) => &format!("{} failed {}", assertion.title(), claim.reason),
-        None => example.map_or(&claim.reason, |example| &example.reason),
+    let of_claim = |claim: &Claim| match results.assertions.iter().find(|it| it.title() == claim.read_mode) {
+        Some(assertion) => format!("{} failed {}", assertion.title(), claim.reason),
+        None => example.map_or(&claim.reason, |example| &example.reason).clone(),
     };
+    let of_finding = || results.assessment.confirmed().next().map(|it| it.summary.clone());
+    let reason = &claim.map(of_claim).or_else(of_finding).unwrap_or_default();
     let title = format!("{}: {}", results.system_with_version(), first_sentence(reason));
     let mut text = format!("# {}\n\n", markdown_text(&title));
     let mut section = |heading: &str, body: &str| {
         let _ = write!(text, "## {heading}\n\n{}\n\n", body.trim());
     };
-    section("Expected behavior", &promised(test, claim));
+    let expected = claim.map(|claim| promised(test, claim));
+    section(
+        "Expected behavior",
+        expected
+            .as_deref()
+            .unwrap_or("No node crashes or sends a corrupt response."),
+    );
     let answered = example.map(Counterexample::who_answered).unwrap_or_default();
     section(
         "Observed behavior",
@@ -548,7 +556,13 @@ mod tests {
             files: Vec::new(),
             are_original: true,
         };
-        let text = report(&test, &results, &claim, &extras);
+        let crash = splitbrain_reports::assessment::Finding::crash("n1", None, "n1 exited with status 2");
+        let crashed = report(&test, &crate::samples::run(&[crash]), None, &extras);
+        assert!(
+            crashed.contains("n1 exited with status 2") && crashed.contains("No node crashes"),
+            "{crashed}"
+        );
+        let text = report(&test, &results, Some(&claim), &extras);
         for part in [
             "# etcd 3.4.16: process 3 read 4, but 4 was overwritten",
             "All operations are on key 7.",
@@ -570,7 +584,7 @@ mod tests {
             counterexample: None,
             ..results
         };
-        let text = report(&test, &without_counterexample, &claim, &extras);
+        let text = report(&test, &without_counterexample, Some(&claim), &extras);
         assert!(
             text.contains("- from 60.00 until 61.00") && !text.contains("## Counterexample"),
             "{text}"
