@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::last_lines;
+use super::log_tail::all_lines;
 use crate::disk::Disk;
 use crate::events::matches_path;
 
@@ -31,12 +31,12 @@ impl LogMark {
         }
     }
 
-    /// The last lines that were added to each file since then.
+    /// The lines that were added to each file since then.
     pub(crate) fn lines(&self) -> Vec<String> {
         let added = |file: PathBuf| {
             // A file that has shrunk was rotated or truncated.
             let before = self.lengths.get(&file).filter(|before| **before <= length(&file));
-            last_lines(&file, before.copied().unwrap_or(0), usize::MAX)
+            all_lines(&file, before.copied().unwrap_or(0))
         };
         let files = self.patterns.iter().flat_map(|pattern| expand(pattern));
         files.flat_map(added).collect()
