@@ -7,7 +7,7 @@
 //! write. (A flipped bit in the last record is indistinguishable from a torn write, so a correct node would discard
 //! data that it had acknowledged: Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018.)
 //!
-//! The fault is confirmed if the process logged a message and exited with a nonzero status on the corrupted log, and a
+//! The fault is confirmed if the process logged a message and exited or aborted on the corrupted log, and a
 //! new process ran on the restored log.
 
 use std::thread;
@@ -87,6 +87,7 @@ impl CorruptFile {
         if let Some(last) = self.struck.last_mut() {
             last.corrupted = Some(corrupted);
         }
+        disk(arena, node)?.mark_logs(super::log_mark(arena, node));
         arena.nodes.start(node)?;
         self.see_it_end(arena, node)
     }

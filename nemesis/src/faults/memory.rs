@@ -15,7 +15,7 @@ use splitbrain_clock::real;
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError, is_excused};
 use crate::node::Node;
-use crate::process::{Death, LogMark, Memory, NodeState, ProcessError, names_want_of_memory};
+use crate::process::{Cause, Death, LogMark, Memory, NodeState, ProcessError};
 
 /// How long a process takes to exit, on an idle CPU, if an allocation failed just before the limit was lifted.
 const LAST_GASP: Duration = Duration::from_millis(50);
@@ -190,7 +190,7 @@ impl Fault for NoMemory {
             let marks = self.logs.iter().filter(|(of, _)| of == node);
             if marks
                 .flat_map(|(_, mark)| mark.lines())
-                .any(|line| names_want_of_memory(&line))
+                .any(|line| Cause::Memory.is_named_in(&line))
             {
                 self.exiting.push((*node, *pid, deadline));
             }

@@ -5,25 +5,8 @@ use std::process::ExitStatus;
 
 use nix::sys::signal::Signal;
 
+use super::Cause;
 use crate::node::Node;
-
-/// Phrases in the output of a process that failed to allocate memory.
-const WANT_OF_MEMORY: [&str; 14] = [
-    "memory allocation",
-    "allocate memory",
-    "out of memory",
-    "outofmemory",
-    "memoryerror",
-    "spawn thread",
-    "spawn worker thread",
-    "create native thread",
-    "start new thread",
-    "pthread_create",
-    "bad_alloc",
-    "failed to allocate",
-    "insufficient memory",
-    "enomem",
-];
 
 /// A node's process that exited unexpectedly.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,11 +31,11 @@ impl Death {
     /// log line.
     #[must_use]
     pub fn in_short(&self) -> String {
-        let telling = self
+        let allocation = self
             .last_lines
             .iter()
-            .find(|line| self.had_no_memory && names_want_of_memory(line));
-        match telling
+            .find(|line| self.had_no_memory && Cause::Memory.is_named_in(line));
+        match allocation
             .cloned()
             .or_else(|| super::reason_for_exit(&self.last_lines))
         {
@@ -63,10 +46,10 @@ impl Death {
 
     /// Whether a memory fault explains the exit: the fault was active, and the last log lines report a failure to
     /// allocate memory or a thread, whose stack needs memory. The messages of Rust, C, C++, Go, Java and Python
-    /// are recognized.
+    /// are recognized. A segmentation fault or an unrelated panic of Go is a crash.
     #[must_use]
     pub fn is_for_want_of_memory(&self) -> bool {
-        self.had_no_memory && self.last_lines.iter().any(|line| names_want_of_memory(line))
+        self.had_no_memory && Cause::Memory.explains(self.status, &self.last_lines, false)
     }
 
     /// The node and its exit status, as a sentence without a full stop.
@@ -99,24 +82,5 @@ impl std::fmt::Display for Death {
             [] => f.write_str("; its log is empty"),
             lines => write!(f, "; its last log lines: {}", lines.join(" | ")),
         }
-    }
-}
-
-/// Whether a log line reports a failed allocation.
-pub(crate) fn names_want_of_memory(line: &str) -> bool {
-    let line = line.to_ascii_lowercase();
-    WANT_OF_MEMORY.iter().any(|words| line.contains(words))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn failed_allocations_of_common_runtimes_are_recognized() {
-        assert!(names_want_of_memory("  what():  std::bad_alloc"));
-        assert!(names_want_of_memory("runtime/cgo: pthread_create failed"));
-        assert!(names_want_of_memory("RuntimeError: can't start new thread"));
-        assert!(!names_want_of_memory("started a thread, with 5 MB of memory"));
     }
 }

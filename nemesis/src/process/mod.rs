@@ -5,6 +5,7 @@
 //! therefore cannot have been reused.
 
 mod candor;
+mod cause;
 mod clock;
 mod death;
 mod descendants;
@@ -32,9 +33,9 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 
 pub use candor::Candor;
+pub(crate) use cause::Cause;
 pub use clock::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading};
 pub use death::Death;
-pub(crate) use death::names_want_of_memory;
 pub use descendants::Exited;
 pub(crate) use log_mark::LogMark;
 pub use log_tail::{fatal_message, last_lines, reason_for_exit};

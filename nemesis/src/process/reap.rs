@@ -1,8 +1,6 @@
 //! Detecting that a node has exited, and whether that was a crash.
 
-use super::{
-    Death, Exited, NodeProcess, ProcessError, SIGNAL_PATIENCE, State, descendants, names_want_of_memory,
-};
+use super::{Cause, Death, Exited, NodeProcess, ProcessError, SIGNAL_PATIENCE, State, descendants};
 use nix::sys::signal::Signal;
 use splitbrain_clock::real;
 use std::os::unix::process::ExitStatusExt;
@@ -77,9 +75,9 @@ impl NodeProcess {
         let had_no_memory = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty());
         // A failed allocation may be handled, and does not explain a later segmentation fault.
         let is_deliberate = status.signal().is_none_or(|it| it == Signal::SIGABRT as i32);
-        if had_no_memory && is_deliberate && !last_lines.iter().any(|line| names_want_of_memory(line)) {
+        if had_no_memory && is_deliberate && !last_lines.iter().any(|line| Cause::Memory.is_named_in(line)) {
             let mut lines = self.logs_at_denial.lines().into_iter();
-            if let Some(line) = lines.rfind(|line| names_want_of_memory(line)) {
+            if let Some(line) = lines.rfind(|line| Cause::Memory.is_named_in(line)) {
                 last_lines.insert(0, line);
             }
         }
