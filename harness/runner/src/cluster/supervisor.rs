@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use nix::libc;
 use nix::sys::prctl;
-use nix::sys::resource::{Resource, setrlimit};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, raise, signal};
 use splitbrain_clock::{host_time, real};
 use splitbrain_consensus::NodeId;
@@ -180,6 +180,7 @@ pub(super) fn execute(dir: &Path, generation: Option<u32>) -> io::Result<Exited>
         spawned: 0,
         container: None,
         has_forwarded: false,
+        memory_limit: memory_limit(),
     };
     let ended = supervisor.run();
     // The last lines explain a crash.
@@ -215,10 +216,16 @@ struct Supervisor<'a> {
     container: Option<Entered>,
     /// Whether the processes of the container were sent its stop signal.
     has_forwarded: bool,
+    /// The soft `RLIMIT_DATA` at its start. A memory fault lowers it.
+    memory_limit: libc::rlim_t,
 }
 
 fn failed(what: &str) -> impl FnOnce(io::Error) -> io::Error {
     move |error| io::Error::other(format!("cannot {what}: {error}"))
+}
+
+fn memory_limit() -> libc::rlim_t {
+    getrlimit(Resource::RLIMIT_DATA).map_or(libc::RLIM_INFINITY, |(soft, _)| soft)
 }
 
 fn is_upgraded() -> bool {
@@ -469,6 +476,8 @@ impl Supervisor<'_> {
             .map_or(libc::SIGTERM, Entered::stop_signal);
         let must_forward =
             self.container.is_some() && is_terminating() && !std::mem::replace(&mut self.has_forwarded, true);
+        // A program that inherits the limit of a memory fault dies from SIGSEGV in the dynamic linker.
+        let has_memory = memory_limit() >= self.memory_limit;
         for (index, mut child, mut due) in std::mem::take(&mut self.running) {
             let task = &self.plan.processes[index];
             match child.try_wait()? {
@@ -514,7 +523,7 @@ impl Supervisor<'_> {
                     self.attempts
                         .insert(index, Attempt::new(status.to_string(), self.probe(index, false)));
                     let waited = due.get_or_insert_with(Instant::now).elapsed();
-                    if !descendants::kill(index) && waited >= REPEAT_DELAY {
+                    if !descendants::kill(index) && waited >= REPEAT_DELAY && has_memory {
                         if self.plan.processes.len() == 1 {
                             self.container.iter().for_each(Entered::empty_tmpfs);
                         }
