@@ -480,6 +480,9 @@ impl Supervisor<'_> {
         let has_memory = memory_limit() >= self.memory_limit;
         for (index, mut child, mut due) in std::mem::take(&mut self.running) {
             let task = &self.plan.processes[index];
+            // An exit that awaits its restart has been classified already.
+            let is_due = due.is_some();
+            let may_restart = |status| task.repeats && (is_due || !restarts::is_crash(status, has_memory));
             match child.try_wait()? {
                 None if must_forward => {
                     // SAFETY: the call takes only integers. The child has not been waited for, so the ID is its own.
@@ -493,11 +496,11 @@ impl Supervisor<'_> {
                     if is_orderly || was_stopped {
                         continue;
                     }
-                    if task.repeats && status.signal().is_none() {
+                    if may_restart(status) {
                         note(self.dir, &format!("`{}` stopped with {status}", task.name))?;
                         continue;
                     }
-                    if let Some(code) = status.code() {
+                    if let Some(code) = status.code().filter(|_| !restarts::is_crash(status, true)) {
                         let hint = format!(
                             "`{}` was asked to stop; if that is its normal exit status, set `stop-status = {code}`",
                             task.name
@@ -519,7 +522,7 @@ impl Supervisor<'_> {
                     }
                     continue;
                 }
-                Some(status) if task.repeats && status.signal().is_none() => {
+                Some(status) if may_restart(status) => {
                     self.attempts
                         .insert(index, Attempt::new(status.to_string(), self.probe(index, false)));
                     let waited = due.get_or_insert_with(Instant::now).elapsed();
