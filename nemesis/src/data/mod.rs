@@ -14,7 +14,7 @@ pub(crate) use contents::Contents;
 pub use reads::CorruptedFile;
 use reads::Reads;
 
-use crate::process::Death;
+use crate::process::{Death, matches_log};
 
 /// The most file data that is held in memory, for one file, one rollback or the changes that can be reverted.
 pub(crate) const BYTES_MAX: u64 = 256 << 20;
@@ -105,7 +105,12 @@ impl DataDirectory {
                 }
             }
         }
-        files.retain(|file| !self.logs.contains(&self.root.join(file)));
+        files.retain(|file| {
+            !self
+                .logs
+                .iter()
+                .any(|log| matches_log(log, &self.root.join(file)))
+        });
         files.sort();
         Ok(files)
     }
@@ -287,5 +292,16 @@ mod tests {
         let data = DataDirectory::new(path("data")).without_logs(vec![path("data/out")]);
         assert_eq!(data.files().unwrap(), [Path::new("wal/1")]);
         assert_eq!(data.read("file".as_ref()).unwrap(), None);
+    }
+
+    #[test]
+    fn logs_that_match_a_pattern_are_exempt() {
+        let root = tempfile::tempdir().unwrap();
+        fs::create_dir(root.path().join("wal")).unwrap();
+        for name in ["server.log", "wal/1.log"] {
+            fs::write(root.path().join(name), "text").unwrap();
+        }
+        let data = DataDirectory::new(root.path().into()).without_logs(vec![root.path().join("*.log")]);
+        assert_eq!(data.files().unwrap(), [PathBuf::from("wal/1.log")]);
     }
 }

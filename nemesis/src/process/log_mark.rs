@@ -47,14 +47,22 @@ fn length(file: &Path) -> u64 {
     fs::metadata(file).map_or(0, |metadata| metadata.len())
 }
 
+/// Whether `file` is one of the logs that `pattern` names.
+pub(crate) fn matches_log(pattern: &Path, file: &Path) -> bool {
+    let [wanted, name] = [pattern, file].map(|path| path.file_name().unwrap_or_default().to_string_lossy());
+    pattern == file || pattern.parent() == file.parent() && matches_path(&wanted, &name)
+}
+
 fn expand(pattern: &Path) -> Vec<PathBuf> {
     let name = pattern.file_name().unwrap_or_default().to_string_lossy();
     let Some(directory) = pattern.parent().filter(|_| name.contains('*')) else {
         return vec![pattern.to_owned()];
     };
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let matching = entries.filter(|entry| matches_path(&name, &entry.file_name().to_string_lossy()));
-    matching.map(|entry| entry.path()).collect()
+    entries
+        .map(|entry| entry.path())
+        .filter(|file| matches_log(pattern, file))
+        .collect()
 }
 
 #[cfg(test)]
