@@ -56,6 +56,10 @@ use group::Group;
 use memory::Limit;
 use throttle::Gate;
 
+/// The environment variable that tells a supervisor that its node starts with a corrupted file, and is expected to exit.
+#[doc(hidden)]
+pub const CORRUPTED: &str = "SPLITBRAIN_CORRUPTED";
+
 /// The timeout for a signal to stop or resume a process. A thread that is waiting for a disk reacts late.
 const SIGNAL_PATIENCE: Duration = Duration::from_secs(5);
 const SIGNAL_POLL: Duration = Duration::from_micros(200);
@@ -332,6 +336,12 @@ impl NodeProcess {
         self.descendants.iter_mut().for_each(Descendants::restart);
         if let Some(clock) = &self.clock {
             clock.started(0);
+        }
+        if let Some(disk) = &self.disk {
+            match disk.is_corrupted() {
+                true => self.command.env(CORRUPTED, "1"),
+                false => self.command.env_remove(CORRUPTED),
+            };
         }
         let spawned = match &self.disk {
             Some(disk) => disk.spawn(&mut self.command),

@@ -21,6 +21,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, raise, signal};
 use splitbrain_clock::{host_time, real};
 use splitbrain_consensus::NodeId;
+use splitbrain_nemesis::process::CORRUPTED;
 use splitbrain_systems::{Container, NodePlan, Task, state_dir};
 
 use super::container::{self, Entered};
@@ -478,6 +479,8 @@ impl Supervisor<'_> {
             self.container.is_some() && is_terminating() && !std::mem::replace(&mut self.has_forwarded, true);
         // A program that inherits the limit of a memory fault dies from SIGSEGV in the dynamic linker.
         let has_memory = memory_limit() >= self.memory_limit;
+        // `corrupt-file` waits for the exit. Among several processes, the one that exits may not have read the file.
+        let reports_exit = self.plan.processes.len() == 1 && std::env::var_os(CORRUPTED).is_some();
         for (index, mut child, mut due) in std::mem::take(&mut self.running) {
             let task = &self.plan.processes[index];
             // An exit that awaits its restart has been classified already.
@@ -522,7 +525,7 @@ impl Supervisor<'_> {
                     }
                     continue;
                 }
-                Some(status) if may_restart(status) => {
+                Some(status) if may_restart(status) && !reports_exit => {
                     self.attempts
                         .insert(index, Attempt::new(status.to_string(), self.probe(index, false)));
                     let waited = due.get_or_insert_with(Instant::now).elapsed();
