@@ -19,6 +19,14 @@ impl Content {
         self.len
     }
 
+    /// The length without trailing zeros, which are usually preallocated space.
+    pub(super) fn used(&self) -> usize {
+        let mut pages = self.pages.iter().rev();
+        pages
+            .find_map(|(begins, page)| Some(begins + page.iter().rposition(|byte| *byte != 0)? + 1))
+            .unwrap_or(0)
+    }
+
     /// Reads up to `size` bytes at offset `at`.
     pub(super) fn read(&self, at: usize, size: usize) -> Vec<u8> {
         let (start, end) = (at.min(self.len), at.saturating_add(size).min(self.len));
@@ -84,6 +92,16 @@ mod tests {
         let mut content = Content::default();
         content.write(1 << 30, b"end");
         assert_eq!(content.parts().collect::<Vec<_>>(), [(1 << 30, &b"end"[..])]);
+    }
+
+    #[test]
+    fn preallocated_space_is_not_used() {
+        let mut content = Content::default();
+        content.write(0, &[0; 3 * PAGE]);
+        assert_eq!(content.used(), 0);
+        content.write(PAGE, b"a\0b");
+        content.resize(1 << 20);
+        assert_eq!(content.used(), PAGE + 3);
     }
 
     /// Offsets near page boundaries.

@@ -382,8 +382,8 @@ impl Disk {
         self.state().stalled = stalled;
     }
 
-    /// Corrupts the node's largest file. Returns `None` if no file is large enough. The processes that used the disk
-    /// must have exited, and their writes count as synced.
+    /// Corrupts the node's largest file, ignoring trailing zeros. Returns `None` if no file is large enough. The
+    /// processes that used the disk must have exited, and their writes count as synced.
     pub fn corrupt(&self, corruption: Corruption, seed: u64) -> Result<Option<Corrupted>, DiskError> {
         self.answer()?;
         let mut state = self.state();
@@ -416,40 +416,30 @@ fn own() -> Owner {
 
 fn corrupt(image: &mut Image, corruption: Corruption, seed: u64) -> Result<Option<Corrupted>, Errno> {
     let data = image.find(ROOT, DATA.as_ref())?;
-    let len = |image: &Image, ino| image.file(ino).map_or(0, |file| file.now.len());
+    let used = |ino| image.file(ino).map_or(0, |file| file.now.used());
     let files = image.files_below(data);
-    let Some(ino) = files
-        .into_iter()
-        .map(|(ino, _)| ino)
-        .max_by_key(|ino| len(image, *ino))
-    else {
+    let Some((ino, path)) = files.into_iter().max_by_key(|(ino, _)| used(*ino)) else {
         return Ok(None);
     };
     let before = image.file(ino)?.now.clone();
+    let size = before.used();
+    let file = format!("its largest file (`{}`, {size} bytes in use)", path.display());
     let (after, told) = match corruption {
         Corruption::BitFlip => {
-            if before.len() < FLIP_MIN {
+            if size < FLIP_MIN {
                 return Ok(None);
             }
             let mut rng = rng::from_seed(seed);
-            let at = rng::below(before.len() as u64 / 2, &mut rng) as usize;
+            let at = rng::below(size as u64 / 2, &mut rng) as usize;
             let mut after = before.clone();
             after.flip(at, rng::below(8, &mut rng));
-            let told = format!(
-                "a bit of byte {at} of its largest file ({} bytes) was flipped",
-                before.len()
-            );
-            (after, told)
+            (after, format!("a bit of byte {at} of {file} was flipped"))
         }
         Corruption::Truncation => {
-            if before.len() == 0 {
+            if size == 0 {
                 return Ok(None);
             }
-            let told = format!(
-                "its largest file ({} bytes) was truncated to zero length",
-                before.len()
-            );
-            (Content::default(), told)
+            (Content::default(), format!("{file} was truncated to zero length"))
         }
     };
     image.replace(ino, after.clone())?;
