@@ -126,7 +126,7 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
             {
                 if let Some(code) = status.code() {
                     let hint = format!(
-                        "`{name}` was joining or leaving; if that is its normal exit status then, set `exit-status = {code}` in [membership]"
+                        "`{name}` was joining or leaving; if it did not panic and that is its normal exit status then, set `exit-status = {code}` in [membership]"
                     );
                     leave_hint(state, &hint);
                 }
