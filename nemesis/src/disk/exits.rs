@@ -16,7 +16,7 @@ impl Disk {
     /// Sets the position from which a node's logs can explain its exit, unless an earlier fault still needs its own.
     pub(crate) fn mark_logs(&self, mark: LogMark) {
         let mut state = self.state();
-        if state.grace_periods == 0 {
+        if state.grace_periods == 0 || state.corrupted {
             state.logs = Some(mark);
         }
     }

@@ -12,8 +12,13 @@ const GO_PANIC: i32 = 2;
 const SIGNAL_BASE: i32 = 128;
 
 /// What Go and glibc write about a defect that no injected condition explains.
-const DEFECTS: [&str; 6] = [
+const DEFECTS: [&str; 11] = [
     "panic: runtime error",
+    "[signal SIGSEGV",
+    "SIGSEGV: ",
+    "malloc(): ",
+    "realloc(): ",
+    "munmap_chunk(): ",
     "double free or corruption",
     "free(): ",
     "corrupted size vs. prev_size",
@@ -50,10 +55,9 @@ const DISK_ERRORS: [&str; 10] = [
     "operating system error 5",
     "operating system error 28",
 ];
-const CORRUPTION_ERRORS: [&str; 8] = [
+const CORRUPTION_ERRORS: [&str; 7] = [
     "corrupt",
     "checksum",
-    "crc",
     "mismatch",
     "invalid",
     "truncated",
@@ -129,6 +133,7 @@ fn is_part_of_panic(line: &str, message: &str) -> bool {
     let lowercase = line.to_ascii_lowercase();
     line.contains(message)
         || line.starts_with("runtime")
+        || line.starts_with("[signal ")
         || lowercase.contains("panic")
         || lowercase.contains("fatal")
 }
@@ -173,6 +178,7 @@ mod tests {
                 ),
                 (2, "no space left, retrying\npanic: unreachable", false),
                 (2, "panic: unreachable in writeIO", false),
+                (2, "fatal error: fault\n[signal SIGBUS: bus error code=0x2]", true),
                 (
                     2,
                     "no space left\npanic: runtime error: index out of range",
@@ -223,7 +229,13 @@ mod tests {
                 (2, "panic: page 2 already freed", true),
                 (2, "panic: runtime error: slice bounds out of range", false),
                 (134, "record 7 has a wrong checksum", true),
-                (134, "starting", false),
+                (134, "Using crc32 instructions", false),
+                (134, "malloc(): corrupted top size", false),
+                (
+                    2,
+                    "fatal error: fault\n[signal SIGSEGV: segmentation violation]",
+                    false,
+                ),
                 (134, "double free or corruption (out)", false),
             ],
         );
