@@ -182,6 +182,7 @@ pub(super) fn execute(dir: &Path, generation: Option<u32>) -> io::Result<Exited>
         container: None,
         has_forwarded: false,
         memory_limit: memory_limit(),
+        was_limited: false,
     };
     let ended = supervisor.run();
     // The last lines explain a crash.
@@ -219,6 +220,8 @@ struct Supervisor<'a> {
     has_forwarded: bool,
     /// The soft `RLIMIT_DATA` at its start. A memory fault lowers it.
     memory_limit: libc::rlim_t,
+    /// Whether it was lower at the previous poll.
+    was_limited: bool,
 }
 
 fn failed(what: &str) -> impl FnOnce(io::Error) -> io::Error {
@@ -478,7 +481,9 @@ impl Supervisor<'_> {
         let must_forward =
             self.container.is_some() && is_terminating() && !std::mem::replace(&mut self.has_forwarded, true);
         // A program that inherits the limit of a memory fault dies from SIGSEGV in the dynamic linker.
-        let has_memory = memory_limit() >= self.memory_limit;
+        // That may be noticed only after the limit is lifted.
+        let is_limited = memory_limit() < self.memory_limit;
+        let has_memory = !std::mem::replace(&mut self.was_limited, is_limited) && !is_limited;
         // `corrupt-file` waits for the exit. Among several processes, the one that exits may not have read the file.
         let reports_exit = self.plan.processes.len() == 1 && std::env::var_os(CORRUPTED).is_some();
         for (index, mut child, mut due) in std::mem::take(&mut self.running) {
