@@ -64,6 +64,14 @@ impl Target {
         all
     }
 
+    /// Its options, except those that name a program or a path.
+    pub(super) fn settings(&self) -> impl Iterator<Item = &String> {
+        let is_setting = |it: &&String| {
+            it.starts_with("--option=") && !it.starts_with("--option=program=") && !it.contains('/')
+        };
+        self.0.iter().filter(is_setting)
+    }
+
     /// What reports append to the name of its system.
     pub(super) fn suffix(&self) -> String {
         suffix_of(&self.key())

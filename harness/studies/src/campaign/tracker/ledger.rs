@@ -137,8 +137,11 @@ impl Ledger {
     /// A build that has shown a bug on a target has it, even if this nightly run misses it.
     fn reopen_on_bad_builds(&mut self, context: &Context<'_>) {
         for bug in self.bugs.iter_mut().filter(|it| it.state != State::Quiet) {
-            for (id, build) in self.targets.of_system(&bug.system, context.builds) {
-                if !context.builds.is_empty() && bug.is_in(id, &build) {
+            let planned = self.targets.of_system(&bug.system, context.builds);
+            let inherited = bug.inherited_by(&planned);
+            for (id, build) in planned {
+                let is_inherited = inherited.contains(&id) && self.targets.has_settings_of(id, &bug.targets);
+                if !context.builds.is_empty() && (bug.is_in(id, &build) || is_inherited) {
                     bug.confirm(id, &build, context.name);
                 }
             }

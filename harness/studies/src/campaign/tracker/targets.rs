@@ -1,4 +1,4 @@
-//! Follows the targets of each system across nightly runs, although their settings and releases change.
+//! Follows the targets of each system across nightly runs, although their paths and releases change.
 
 use std::collections::BTreeSet;
 
@@ -34,14 +34,19 @@ struct Known {
 }
 
 impl Known {
-    /// Whether one can replace the other.
+    /// Whether one may have the code of the other.
     fn is_like(&self, other: &Self) -> bool {
         self.system == other.system && self.target.is_upgrade() == other.target.is_upgrade()
+    }
+
+    /// Whether one can replace the other. Another setting may have removed a known bug, and exposed a new one.
+    fn has_settings_of(&self, other: &Self) -> bool {
+        self.is_like(other) && self.target.settings().eq(other.target.settings())
     }
 }
 
 impl Targets {
-    /// Adds the next plan. If it adds as many targets of a system as it removes, they replace those in plan order.
+    /// Adds the next plan. If it adds as many targets with some settings as it removes, they replace those in plan order.
     pub(super) fn add(&mut self, plan: &Plan, builds: &Builds) {
         let all = Vec::from_iter(Target::all(plan).into_iter().map(|(system, target)| Known {
             system: system.to_owned(),
@@ -57,9 +62,9 @@ impl Targets {
         removed.append(&mut self.paused);
         removed.retain(|id| !unchanged.contains(&Some(*id)));
         for (at, new) in all.iter().enumerate() {
-            let added = (0..all.len()).filter(|it| unchanged[*it].is_none() && all[*it].is_like(new));
+            let added = (0..all.len()).filter(|it| unchanged[*it].is_none() && all[*it].has_settings_of(new));
             let added = Vec::from_iter(added);
-            let replaced = Vec::from_iter(removed.iter().filter(|id| self.known[id.0].is_like(new)));
+            let replaced = Vec::from_iter(removed.iter().filter(|id| self.known[id.0].has_settings_of(new)));
             let rank = added.iter().position(|it| *it == at);
             let predecessor = rank
                 .filter(|_| added.len() == replaced.len())
@@ -103,11 +108,23 @@ impl Targets {
         self.known.get(id.0)?.builds.iter().rev().nth(1)
     }
 
-    /// Whether a target had another build or other settings before.
+    /// Whether a planned target has the settings of one of the `others`.
+    pub(super) fn has_settings_of(&self, id: TargetId, others: &BTreeSet<TargetId>) -> bool {
+        let mut others = others.iter().filter_map(|it| self.known.get(it.0));
+        others.any(|it| it.has_settings_of(&self.known[id.0]))
+    }
+
+    /// Whether a target ever had another build, path or release. Earlier releases recorded no builds.
     pub(super) fn has_changed(&self, id: TargetId) -> bool {
-        self.known
-            .get(id.0)
-            .is_some_and(|it| it.is_replacement || it.builds.len() > 1)
+        self.known.get(id.0).is_some_and(|it| {
+            it.is_replacement
+                || it
+                    .builds
+                    .iter()
+                    .filter(|build| **build != Build::default())
+                    .count()
+                    > 1
+        })
     }
 
     /// The planned targets that may have a bug. If one that has `shown` it was removed without a replacement, any other

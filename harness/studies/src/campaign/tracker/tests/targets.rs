@@ -144,11 +144,7 @@ fn a_reproducer_keeps_only_the_settings_that_its_target_lacks() {
 
 #[test]
 fn a_known_bug_fails_the_gate_on_a_changed_target_that_has_never_passed() {
-    for (changed, exit) in [
-        (("safe", "a"), Exit::Pass),
-        (("safe", "b"), Exit::Violation),
-        (("fast", "a"), Exit::Violation),
-    ] {
+    for (changed, exit) in [(("safe", "a"), Exit::Pass), (("safe", "b"), Exit::Violation)] {
         let mut story = with_two_settings();
         story.fail(1, &crash("panicked: a"), "");
         story
@@ -156,4 +152,18 @@ fn a_known_bug_fails_the_gate_on_a_changed_target_that_has_never_passed() {
             .fail(1, &Symptom::Updates, "kill");
         story.expect(&[State::Open, State::Open], exit);
     }
+}
+
+#[test]
+fn a_changed_setting_inherits_neither_a_bug_nor_its_build() {
+    let mut story = with_two_settings();
+    story
+        .on_targets(&[("durable", "a"), ("safe", "a")])
+        .fail(0, &Symptom::Updates, "kill");
+    story.expect(&[State::Open, State::New], Exit::Violation);
+    let mut story = with_two_settings();
+    story
+        .on_targets(&[("durable", "a"), ("safe", "a")])
+        .replay(Replay::Clean);
+    story.expect(&[State::Fixed], Exit::Pass);
 }
