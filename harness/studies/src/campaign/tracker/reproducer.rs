@@ -54,6 +54,8 @@ impl Reproducer {
         let test = Test::read(&RunFolder::open(directory)?.test_json())?;
         let mut words = rerun::words(&test, test.has_all_read_modes);
         words.retain(|word| !LOCATIONS.iter().any(|it| word.starts_with(it)));
+        // Another known bug could end each replay early.
+        words.retain(|word| !word.starts_with("--stop-on-violation"));
         let schedule = || schedule_file::to_toml(&test.schedule, &[], test.first_node());
         Ok(Self {
             target: target.clone(),
