@@ -13,6 +13,7 @@ mod child_run;
 mod contestants;
 mod example;
 mod headline;
+mod joint;
 mod matrix;
 mod options;
 mod overview;

@@ -12,8 +12,8 @@ use splitbrain_reports::comparison::{Example, Outcome as CellOutcome, Row, RowDe
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs, RunResults};
 
 use super::available::{Counts, NearCuts};
-use super::example;
 use super::scenarios::{Column, Observation};
+use super::{example, joint};
 use crate::check::RunHistory;
 use crate::check::anomaly_names::claims_the_newest;
 use crate::check::long::Long;
@@ -71,11 +71,7 @@ impl ModePool {
         example: &dyn Fn(Counterexample) -> Example,
     ) {
         if claim.verdict == ClaimVerdict::Invalid && self.counterexample.is_none() {
-            let of_mode = results.counterexample.as_ref().filter(|found| {
-                let mut names = found.read_mode.split(" + ");
-                names.any(|name| name == claim.read_mode)
-            });
-            self.counterexample = of_mode.cloned().map(example);
+            self.counterexample = joint::counterexample(results, &claim.read_mode).map(example);
         }
     }
 }
@@ -166,6 +162,8 @@ impl Pool {
         self.updates
             .add(&cuts, &near_cuts, test.rate, |op| op.action != Action::Read);
         for (index, (mode, claim)) in self.modes.iter_mut().zip(&results.claims).enumerate() {
+            let together = joint::violation(claim, &results.claims);
+            let claim = together.as_ref().unwrap_or(claim);
             let id = ReadModeId(index as u8);
             let reads = if self.is_of_registers {
                 claim.staleness.reads
@@ -198,6 +196,8 @@ impl Pool {
             ops,
         };
         for (index, (mode, claim)) in self.modes.iter_mut().zip(&results.claims).enumerate() {
+            let together = joint::violation(claim, &results.claims);
+            let claim = together.as_ref().unwrap_or(claim);
             if claim.verdict == ClaimVerdict::Invalid {
                 mode.keep_counterexample(claim, results, &example);
                 mode.judged.push(Judged {
@@ -505,6 +505,22 @@ mod tests {
             verdict(&runs[..1]),
             (Valid, "held in 1 run, over 50 reads".into())
         );
+    }
+
+    #[test]
+    fn a_joint_violation_counts_against_the_modes_that_it_names() {
+        let own = judged(1, ClaimVerdict::Valid, 50, None).claim;
+        let with = |names: &str, verdict| {
+            let mut other = judged(2, verdict, 50, None).claim;
+            names.clone_into(&mut other.read_mode);
+            joint::violation(&own, &[own.clone(), other]).map(|it| (it.read_mode, it.verdict))
+        };
+        assert_eq!(
+            with("log + lease", ClaimVerdict::Invalid),
+            Some(("lease".to_owned(), ClaimVerdict::Invalid))
+        );
+        assert_eq!(with("log + lease", ClaimVerdict::Unknown), None);
+        assert_eq!(with("log + lease-local", ClaimVerdict::Invalid), None);
     }
 
     #[test]

@@ -23,7 +23,7 @@ use crate::check::anomaly_names::Naming;
 use crate::check::results;
 use crate::check::sessions::{clients_moved, is_reportable};
 use crate::claims::model_of;
-use crate::compare::example;
+use crate::compare::{example, joint};
 use crate::failure::Result;
 use crate::report::responders;
 use crate::test_file::Test;
@@ -91,14 +91,30 @@ impl Finished<'_> {
         let modes = self.test.read_modes.iter().enumerate();
         let observe = |(index, mode): (usize, &crate::test_file::JudgedMode)| {
             let info = group.iter().find(|info| info.name == mode.name)?;
-            Some(self.observe(
-                &ordered,
-                index,
-                info,
-                subject.breaks_assumption(self.scenario, info),
-            ))
+            let is_assumption_broken = subject.breaks_assumption(self.scenario, info);
+            let mut observation = self.observe(&ordered, index, info, is_assumption_broken);
+            self.add_joint_violation(&mut observation.cell, index);
+            Some(observation)
         };
         Ok(modes.filter_map(observe).collect())
+    }
+
+    /// Marks the cell of a read mode that violates its claim only together with others.
+    fn add_joint_violation(&self, cell: &mut Cell, index: usize) {
+        let claims = &self.results.claims;
+        let Some(claim) = joint::violation(&claims[index], claims) else {
+            return;
+        };
+        cell.outcome = Outcome::Violation;
+        cell.refused = false;
+        cell.example = joint::counterexample(self.results, &claim.read_mode).map(|ops| Example {
+            seed: self.test.seed,
+            report: Some(self.report.to_owned()),
+            ops,
+        });
+        cell.refuted = Some(claim.claim);
+        cell.anomaly = claim.anomaly;
+        cell.reason = claim.reason;
     }
 
     fn observe(
