@@ -187,7 +187,7 @@ pub struct Availability {
 /// Slots of [`SLOT_MS`], one for each node, in which something was asked for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Slots {
-    /// Those in which at least one ok answer came.
+    /// Those in which a request got a result, or was pending and got one promptly.
     pub served: u64,
     /// All of them.
     pub total: u64,

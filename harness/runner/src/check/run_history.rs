@@ -238,6 +238,11 @@ pub(super) fn as_op(call: &Call, (read_mode, node): Place, ops: &Operations) -> 
         node,
         served_by: None,
         term: None,
-        error: None,
+        // An error with a code is recorded as `CODE: TEXT`.
+        error: call
+            .error
+            .as_ref()
+            .and_then(Datum::as_name)
+            .and_then(|text| text.split_once(':')?.0.parse().ok()),
     }
 }

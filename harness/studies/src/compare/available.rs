@@ -2,8 +2,8 @@
 //!
 //! Time is divided into slots, counted from each cut. A slot of a node counts if the node was on one and the same
 //! side of the cut in all of it (see [`cuts`](crate::report::quorums)), and if a client of the node asked: if some op of the
-//! kind in question was open in it, or a client that had been refused was about to ask again. It was *served* if an
-//! ok answer came in it, to an op that was invoked after the cut. So a client that waits in vain makes every slot of
+//! kind in question was open in it, or a client that had been refused was about to ask again. It was *served* if a
+//! result arrived in it, for an op that was invoked after the cut, or if such an op was open in it and was not blocked. So a client that waits in vain makes every slot of
 //! its waiting count, where a share of ops would count the one op that waited.
 
 use std::collections::BTreeMap;
@@ -21,6 +21,11 @@ const SLOTS_AFTER: i64 = 40;
 
 /// How long a client that was refused may take to ask again, as one that wants an answer.
 const RETRY_NS_MAX: u64 = 1_000_000_000;
+
+/// An operation that takes longer was blocked, and was not merely slow.
+const BLOCKED_NS: u64 = 500_000_000;
+/// The error codes that are results of an available system: the key does not exist, it exists, or a precondition failed.
+const REJECTIONS: [u16; 3] = [20, 21, 22];
 
 /// The ops of a run that affect its availability, collected in any order.
 #[derive(Debug, Default)]
@@ -202,10 +207,18 @@ impl Window {
                 slot.asked = true;
             }
             let is_of_the_cut = stop_ns < cut.interval.start_ns || op.invoked_ns >= cut.interval.start_ns;
-            if op.outcome != Outcome::Ok {
+            if !has_result(op) {
                 clients.refused_ns = Some(stop_ns);
-            } else if last < count && is_of_the_cut {
-                clients.slots[last].served = true;
+            } else if last < count && is_of_the_cut && stop_ns <= cut.interval.stop_ns {
+                let is_blocked = stop_ns.saturating_sub(op.invoked_ns) > BLOCKED_NS;
+                let first = if is_blocked {
+                    last
+                } else {
+                    number(start_ns) as usize
+                };
+                for slot in &mut clients.slots[first..=last] {
+                    slot.served = true;
+                }
             }
         }
         let slots = nodes.into_iter().map(|(node, clients)| (node, clients.slots));
@@ -220,6 +233,12 @@ struct Clients {
     slots: Vec<Seen>,
     /// When one of them was last refused, if that was the last that happened.
     refused_ns: Option<u64>,
+}
+
+/// Whether the system executed an operation, or rejected it because of its data.
+fn has_result(op: &Op) -> bool {
+    op.outcome == Outcome::Ok
+        || op.outcome == Outcome::Fail && op.error.is_some_and(|code| REJECTIONS.contains(&code))
 }
 
 /// When the client stopped waiting.
@@ -312,9 +331,27 @@ mod tests {
             read(2, Outcome::Ok, 2_030, 2_310),
         ]);
         assert_eq!(found.without_quorum, slots(0, 5));
-        // Slots 0 to 3: an answer in the first and the last of them.
-        assert_eq!(found.with_quorum, slots(2, 4));
-        assert_eq!(found.with_quorum.share(), Some(0.5));
+        // A slow response is not an outage.
+        assert_eq!(found.with_quorum, slots(4, 4));
+    }
+
+    #[test]
+    fn a_response_after_the_partition_serves_none_of_its_slots() {
+        let found = count(vec![read(1, Outcome::Ok, 2_210, 2_520)]);
+        assert_eq!(found.without_quorum, slots(0, 3));
+    }
+
+    #[test]
+    fn a_failed_precondition_is_served_but_an_unavailable_node_is_not() {
+        let failed = |node, code| Op {
+            error: Some(code),
+            ..read(node, Outcome::Fail, 2_010, 2_020)
+        };
+        let found = count(vec![failed(1, 11), failed(2, 22)]);
+        assert_eq!(
+            (found.without_quorum, found.with_quorum),
+            (slots(0, 1), slots(1, 1))
+        );
     }
 
     #[test]
