@@ -145,7 +145,8 @@ impl Finished<'_> {
         if inconclusive.is_none() {
             self.add_measurements(&mut cell, &ordered.history, id, info);
         }
-        (cell.overloaded, cell.only_at_leader) = (self.results.overloaded, self.connects_to_leader);
+        cell.overloaded = self.results.overloaded;
+        cell.only_at_leader |= self.connects_to_leader;
         let is_tested = self.is_tested(&cell, id, info);
         if refutation.is_none() && !is_violated {
             if let Some(reason) = inconclusive {
@@ -268,6 +269,11 @@ impl Finished<'_> {
         if self.scenario != Scenario::LongPartition {
             return;
         }
+        // A driver that routes a mode's reads to the leader leaves nothing to measure at a follower.
+        let is_skipped =
+            |it: &Episode<'_>| it.led_until(it.partition_ns().start).is_none() && it.is_bypassed(mode);
+        let skipped = self.episodes(history).filter(is_skipped).count();
+        let only_at_leader = self.connects_to_leader || skipped > 0;
         let observe = |episode: Episode<'_>| {
             let role = match episode.led_until(episode.partition_ns().start) {
                 Some(_) => Role::Leader,
@@ -275,14 +281,19 @@ impl Finished<'_> {
                 None if self.results.failovers.is_none() => Role::Node,
                 None => Role::Follower,
             };
-            let has_successor = self.results.failovers > Some(0) && !self.connects_to_leader;
+            let has_successor = self.results.failovers > Some(0) && !only_at_leader;
             isolation::observe(&episode, mode, role, has_successor)
         };
         // The node that was not observed might have kept serving.
-        let all: Option<Vec<Isolation>> = self.episodes(history).map(observe).collect();
+        let all: Option<Vec<Isolation>> = self
+            .episodes(history)
+            .filter(|it| !is_skipped(it))
+            .map(observe)
+            .collect();
         cell.isolations = all
-            .filter(|it| it.len() == self.results.faults_scheduled)
+            .filter(|it| it.len() + skipped == self.results.faults_scheduled)
             .unwrap_or_default();
+        cell.only_at_leader = skipped > 0 && !cell.isolations.is_empty();
     }
 
     /// Whether the condition of the scenario arose for a read mode.
@@ -298,7 +309,7 @@ impl Finished<'_> {
             Scenario::LongPartition => {
                 let has_writes = |it: Episode<'_>| it.written_ns(it.partition_ns().start).is_some();
                 !cell.isolations.is_empty()
-                    && (!self.connects_to_leader || self.episodes(self.history).all(has_writes))
+                    && (!cell.only_at_leader || self.episodes(self.history).all(has_writes))
             }
             _ => !self.testing_reads(mode, info).is_empty(),
         }

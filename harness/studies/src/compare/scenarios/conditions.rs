@@ -42,6 +42,23 @@ impl<'a> Episode<'a> {
         ops.filter(move |op| op.action == Action::Read && op.read_mode == Some(mode) && self.is_at_target(op))
     }
 
+    /// Whether the driver sent no read of a mode to the target during the partition, and other nodes served its clients.
+    pub(super) fn is_bypassed(&self, mode: ReadModeId) -> bool {
+        let partition = self.partition_ns();
+        let is_served_elsewhere = |op: &Op| {
+            let own = op
+                .node
+                .and_then(|node| self.history.nodes.get(usize::from(node.0)));
+            op.action == Action::Read
+                && op.read_mode == Some(mode)
+                && op.outcome == Outcome::Ok
+                && partition.contains(&op.invoked_ns)
+                && own.is_some_and(|node| self.is_target(node))
+        };
+        !self.reads(mode).any(|op| partition.contains(&op.invoked_ns))
+            && self.history.ops.iter().any(is_served_elsewhere)
+    }
+
     /// When another node first acknowledged a write that began at or after `start_ns`, if that was during the partition.
     pub(super) fn written_ns(&self, start_ns: u64) -> Option<u64> {
         let is_unseen = |op: &&Op| {
@@ -251,6 +268,36 @@ pub(super) mod tests {
 
     pub(in crate::compare) fn read(time: Range<u64>) -> Op {
         op(Action::Read, (1, 0), time)
+    }
+
+    #[test]
+    fn a_node_is_bypassed_if_other_nodes_serve_all_reads_of_its_clients() {
+        let is_bypassed = |servers: &[u16]| {
+            let served = |node: &u16| Op {
+                served_by: Some(NodeName(*node)),
+                ..read(110..120)
+            };
+            let history = History {
+                ops: servers.iter().map(served).collect(),
+                nodes: vec!["n1".into(), "n2".into()],
+                ..History::default()
+            };
+            let faults = [FaultRecord {
+                nodes: vec!["n1".into()],
+                start_ns: 100,
+                stop_ns: Some(200),
+                ..FaultRecord::default()
+            }];
+            let episode = Episode {
+                history: &history,
+                is_routed: true,
+                events: &[],
+                faults: &faults,
+            };
+            episode.is_bypassed(ReadModeId(0))
+        };
+        assert!(is_bypassed(&[1, 1]));
+        assert!(!is_bypassed(&[1, 0]) && !is_bypassed(&[]));
     }
 
     #[test]
