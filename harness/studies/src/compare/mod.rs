@@ -91,7 +91,15 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
         )?;
     }
     // The results of the runs so far must survive an error in the scenarios.
-    let columns = selection.run(&field.subjects(), &mut executor, &folder, &mut field.assessments);
+    let mut subjects = field.subjects();
+    calibrations.clear();
+    let measured =
+        pacing::measure_for_scenarios(&plan, &mut subjects, &mut executor, &folder, &mut calibrations);
+    let columns =
+        measured.and_then(|()| selection.run(&subjects, &mut executor, &folder, &mut field.assessments));
+    for (planned, child) in &calibrations {
+        field.add_calibration(planned, child);
+    }
     let failure = columns
         .as_ref()
         .err()

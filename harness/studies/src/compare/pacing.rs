@@ -2,18 +2,20 @@
 
 use std::fs;
 
-use splitbrain_nemesis::schedule::ScheduledFault;
+use splitbrain_nemesis::grudge::PartitionShape;
+use splitbrain_nemesis::schedule::{FaultVariant, ScheduledFault};
 
 use super::child_run::ChildRun;
 use super::contestants::Entrant;
 use super::plan::{Plan, PlannedRun};
+use super::scenarios::{Scenario, Subject};
 use crate::calibrate;
 use crate::executor::Batches;
 use crate::failure::Result;
 use crate::output;
 use crate::schedule_file;
 use crate::store::{ComparisonFolder, RunFolder};
-use crate::time_scale::{TimeScale, stretch_for};
+use crate::time_scale::{Failover, TimeScale, stretch_for};
 use crate::units::Span;
 
 const NOT_MEASURED: &str = "note: no failover happened. If it takes over a minute, give --failover-time; if the leader is fixed, set \
@@ -42,12 +44,7 @@ pub(super) fn slowest(
         slowest = slowest.max(
             match fault.filter(|_| is_unknown && test.schedule_file.is_none()) {
                 Some(fault) if executor.interrupted().is_none() => {
-                    output::note(&format!("measuring the failover time of {}", entrant.label()));
-                    let measured = measure(run, fault, &scale, executor, folder, kept)?;
-                    if measured.is_none() {
-                        output::note(NOT_MEASURED);
-                    }
-                    measured
+                    measure(entrant, run, fault.variant, executor, folder, kept)?
                 }
                 _ => scale.failover_time.map(Span),
             },
@@ -56,20 +53,53 @@ pub(super) fn slowest(
     Ok(slowest.filter(|time| stretch_for(Some(time.0)) > 1.0))
 }
 
+/// Measures the failover times that the scenarios need, and that the shared faults did not show. The shared faults do not change.
+///
+/// # Errors
+/// As for [`slowest`].
+pub(super) fn measure_for_scenarios(
+    plan: &Plan,
+    subjects: &mut [Subject<'_>],
+    executor: &mut Batches,
+    folder: &ComparisonFolder,
+    kept: &mut Vec<(PlannedRun, ChildRun)>,
+) -> Result<()> {
+    for subject in subjects {
+        if lacks_failover_time(plan, subject)? && executor.interrupted().is_none() {
+            let variant = FaultVariant::Partition(PartitionShape::IsolatedLeader);
+            let time = measure(subject.entrant, subject.base, variant, executor, folder, kept)?;
+            subject.failover = time.map(|time| time.0);
+        }
+    }
+    Ok(())
+}
+
+fn lacks_failover_time(plan: &Plan, subject: &Subject<'_>) -> Result<bool> {
+    let (test, scale) = (&subject.base.test, TimeScale::of(&subject.base.test)?);
+    let was_attempted =
+        test.schedule_file.is_none() && test.schedule.events.iter().any(ScheduledFault::removes_leader);
+    Ok(plan.scenarios.iter().any(|it| *it != Scenario::ReadCost)
+        && scale.failover == Failover::Expected
+        && scale.failover_time.or(subject.failover).is_none()
+        && !subject.entrant.system.is_bundled()
+        && !was_attempted)
+}
+
 fn measure(
+    entrant: &Entrant,
     run: &PlannedRun,
-    fault: &ScheduledFault,
-    scale: &TimeScale,
+    variant: FaultVariant,
     executor: &mut Batches,
     folder: &ComparisonFolder,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
+    output::note(&format!("measuring the failover time of {}", entrant.label()));
     let name = format!("calibration-{}", run.test.name);
     let (store, file) = (
         folder.path().join(&name),
         folder.path().join(format!("{name}.toml")),
     );
-    let schedule = calibrate::schedule(fault.variant, scale.failover_wait());
+    let schedule = calibrate::schedule(variant, TimeScale::of(&run.test)?.failover_wait());
     RunFolder::write(
         &file,
         schedule_file::to_toml(&schedule, &[], run.test.first_node()).as_bytes(),
@@ -80,6 +110,9 @@ fn measure(
     let child = ChildRun::from(Ok(executor.run(run.command(&store)?)?));
     let results = child.stored.as_ref().map(|stored| &stored.results);
     let time = results.and_then(calibrate::failover_time);
+    if time.is_none() {
+        output::note(NOT_MEASURED);
+    }
     // A rare bug may not recur in the other runs.
     if results.is_some_and(|it| !it.assessment.findings.is_empty() || !it.assessment.warnings.is_empty()) {
         kept.push((run, child));
