@@ -39,6 +39,8 @@ pub struct Mode<'a> {
     pub(super) clients_moved: bool,
     pub(super) reads: u64,
     pub(super) stale_reads: u64,
+    /// The stale reads per million, which exclude the final reads, times `reads`. This weights the clusters.
+    pub(super) stale_millionths: u64,
     /// How old a value was at most.
     pub(super) oldest_ms: f64,
     /// The least and the greatest median latency.
@@ -76,6 +78,7 @@ impl<'a> Mode<'a> {
             held: row.strongest_model.clone(),
             reads: row.ok_reads(),
             stale_reads: row.staleness.stale_reads,
+            stale_millionths: (row.staleness.stale_per_million * row.ok_reads() as f64).round() as u64,
             oldest_ms: row.staleness.ms_behind_max,
             median_ms: match row.ok_reads() {
                 0 => (f64::INFINITY, 0.0),
@@ -141,6 +144,7 @@ impl<'a> Mode<'a> {
         self.clients_moved |= other.clients_moved;
         self.reads += other.reads;
         self.stale_reads += other.stale_reads;
+        self.stale_millionths += other.stale_millionths;
         self.oldest_ms = self.oldest_ms.max(other.oldest_ms);
         self.median_ms.0 = self.median_ms.0.min(other.median_ms.0);
         self.median_ms.1 = self.median_ms.1.max(other.median_ms.1);

@@ -73,7 +73,8 @@ fn dot(line: &Line<'_>) -> Dot {
             .map(|it| format!("{it} RTT"))
             .or((mode.reads > 0 && !mode.is_overloaded).then(|| line.median.clone())),
         (mode.is_linearizable() && !mode.is_fully_tested).then(|| "not fully tested".to_owned()),
-        (mode.stale_reads > 0).then(|| format!("{} stale", percent(mode.stale_reads, mode.reads))),
+        (mode.stale_reads > 0)
+            .then(|| format!("{} stale", percent(mode.stale_millionths, mode.reads * 1_000_000))),
         is_better_than_its_claim.then(|| "claims less".to_owned()),
     ];
     Dot {
