@@ -68,7 +68,9 @@ pub(super) fn qualifications(comparison: &DetailedComparison, overloaded: usize)
         1.. => format!("; not tested: {}", output::plural(untested, "cell")),
         0 if comparison.verdict != RunVerdict::Pass => String::new(),
         0 if runs.clone().all(|it| it.faults_scheduled == 0) => {
-            "; there were no faults: to compare behavior under faults, add --nemesis partition".to_owned()
+            let has_one_node = comparison.settings.iter().any(|it| it.voters + it.observers == 1);
+            let fault = if has_one_node { "kill" } else { "partition" };
+            format!("; there were no faults: to compare behavior under faults, add --nemesis {fault}")
         }
         0 if runs.all(|it| it.verdict == RunVerdict::Pass) => {
             ", and every fault is verified to have taken effect".to_owned()

@@ -16,6 +16,7 @@ use crate::config;
 use crate::failure::{Failure, Result};
 use crate::names;
 use crate::options::TestOptions;
+use crate::output;
 use crate::test_file::Test;
 use crate::units::{Concurrency, Span, SpanRange};
 use crate::workload::{Weights, Workload};
@@ -57,10 +58,10 @@ pub(super) struct Shape {
 impl Shape {
     /// `3 nodes`, `3 nodes and 1 observer`.
     pub(super) fn describe(self) -> String {
+        let nodes = output::plural(u64::from(self.voters), "node");
         match self.observers {
-            0 => format!("{} nodes", self.voters),
-            1 => format!("{} nodes and 1 observer", self.voters),
-            n => format!("{} nodes and {n} observers", self.voters),
+            0 => nodes,
+            n => format!("{nodes} and {}", output::plural(u64::from(n), "observer")),
         }
     }
 
@@ -118,11 +119,13 @@ impl ComparisonOptions {
                 .find(|file| file.fixed_size)
                 .map(|file| file.default_nodes());
             let fixed = fixed.or(needed).map(|nodes| vec![nodes]);
-            return Self {
+            let sized = Self {
                 nodes: fixed.unwrap_or(NODES_DEFAULT.to_vec()),
                 ..self.clone()
-            }
-            .plan();
+            };
+            return sized
+                .plan()
+                .or_else(|failure| self.plan_single_servers(&entrants).ok_or(failure)?);
         }
         let workload = catalog::workload(&self.workload)?;
         assign_modes(&mut entrants, &self.read_modes, workload)?;
@@ -182,6 +185,24 @@ impl ComparisonOptions {
             runs,
             assessments,
         })
+    }
+
+    /// The plan with one node, if that is the default size of every system.
+    fn plan_single_servers(&self, entrants: &[Entrant]) -> Option<Result<Plan>> {
+        let is_single = |it: &Entrant| it.system.spec().is_some_and(|file| file.nodes == Some(1));
+        if !entrants.iter().all(is_single) {
+            return None;
+        }
+        let mut options = Self {
+            nodes: vec![1],
+            ..self.clone()
+        };
+        let has_one_node = self.observers.is_empty() || self.observers.contains(&0);
+        if has_one_node && self.schedule.is_none() && self.nemesis == ["partition"] {
+            output::note("note: a single node cannot be partitioned, so the comparison uses --nemesis kill");
+            options.nemesis = vec!["kill".to_owned()];
+        }
+        Some(options.plan())
     }
 
     /// Removes the default read modes whose assumptions the faults break, as `run` does.
@@ -652,6 +673,18 @@ mod tests {
         );
         let failure = scenarios("--workload set --scenario restart").unwrap_err();
         assert!(failure.to_string().contains("need the workload register"));
+    }
+
+    #[test]
+    fn a_single_server_is_compared_with_one_node_and_kills() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("single.toml");
+        let text = "name = 'single'\ncommand = ['x']\nprotocol = 'maelstrom'\nworkloads = ['broadcast']\nnodes = 1\n\
+                    [[precondition]]\nif = 'count > 1'\nerror = 'one node only'";
+        std::fs::write(&file, text).unwrap();
+        let plan = plan(&format!("{} --workload broadcast", file.display())).unwrap();
+        assert_eq!(plan.shapes[0].describe(), "1 node");
+        assert!(plan.command.contains("--nemesis kill"), "{}", plan.command);
     }
 
     #[test]
