@@ -66,6 +66,9 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
         let lock = locks.entry(&call.key);
         if &*call.f == "write" && may_have_happened(call) {
             lock.greatest_write = lock.greatest_write.max(call.argument.as_int().or(Some(i64::MAX)));
+            let greatest = lock.greatest_write;
+            lock.unwritten
+                .take_if(|(value, end_ns)| call.invoked_ns <= *end_ns && Some(*value) <= greatest);
         }
         entries -= lock.entries();
         if let Some(op) = op(at, call, lock.last.get(&call.process).map(|(_, token)| *token))? {
@@ -76,13 +79,10 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     })?;
     for (key, lock) in &mut locks.list {
         lock.check_holders(calls, key.as_ref(), None, &mut findings);
-        // The least value may be the initial one.
-        if let Some((least, value)) = lock.read_range
-            && Some(least).max(lock.greatest_write) < Some(value)
-        {
+        if let Some((value, _)) = lock.unwritten {
             findings.doubt(|| {
                 format!(
-                    "a read returned {value}, which no op wrote; record every write of the guarded register"
+                    "a read returned {value}, which no op had written; record every write of the guarded register"
                 )
             });
         }
@@ -133,9 +133,11 @@ struct Lock {
     ops: usize,
     tokens: Growing,
     values: Growing,
-    /// The least and the greatest value that was read, and the greatest that may have been written.
-    read_range: Option<(i64, i64)>,
+    /// The first value that was read, which may be the initial one, and the greatest that may have been written.
+    first_read: Option<i64>,
     greatest_write: Option<i64>,
+    /// A greater value that was read, with the end of its read, until a write that began in time explains it.
+    unwritten: Option<(i64, u64)>,
     /// By token and position, the start and the end of each acquisition, and the earliest time at which its lease can expire.
     grants: BTreeMap<(i64, u32), (u64, u64, u64)>,
     /// By token and position, the start and the end of each release, and whether it returned `false`.
@@ -206,9 +208,10 @@ impl Lock {
     }
 
     fn read(&mut self, calls: &impl Source, at: u32, call: &Call, value: i64, findings: &mut Findings) {
-        let (least, greatest) = self.read_range.unwrap_or((value, value));
-        self.read_range = Some((least.min(value), greatest.max(value)));
         let read = Given::to(at, call, value);
+        if Some(*self.first_read.get_or_insert(value)).max(self.greatest_write) < Some(value) {
+            self.unwritten.get_or_insert((value, read.end_ns));
+        }
         if let Some((before, old)) = self.values.note(&read).filter(|(_, old)| *old > value) {
             findings.found("lost-update", || {
                 let (reader, other) = (calls.who(at), calls.who(before));

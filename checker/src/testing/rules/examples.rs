@@ -489,6 +489,11 @@ fn a_guarded_register_keeps_what_was_read() {
         [("3", "2"), ("2", "3"), ("2", "9"), ("9", "9")].map(after),
         ["lost-update", "valid", "unknown", "valid"]
     );
+    let reads = ok(1, "write", "1") + &op(1, "read", "nil", "ok", "1") + &op(1, "read", "nil", "ok", "7");
+    assert_eq!(
+        verdict(BuiltIn::LeasedLock, &[&reads, &ok(1, "write", "8")]),
+        "unknown"
+    );
 }
 
 #[test]
