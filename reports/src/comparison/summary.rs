@@ -181,10 +181,14 @@ fn writes(comparison: &DetailedComparison) -> Option<Sentence> {
     let lost: u64 = updates().map(|updates| updates.lost).sum();
     let cas: u64 = updates().map(|updates| updates.ok_cas).sum();
     let of = format!("{} acknowledged writes", count(acknowledged));
+    // The figures omit the scenarios and the run that measures the failover time.
+    let mut findings = comparison.assessments.values().flat_map(|it| &it.findings);
+    let has_other_loss = findings.any(|it| it.missed_writes == Some(crate::assessment::MissedWrites::Lost));
     let text = match (acknowledged, lost, cas) {
         (0, ..) => return None,
         // Most losses show by what a cas finds.
         (_, 0, 0) => return None,
+        (_, 0, _) if has_other_loss => return None,
         (_, 0, _) => format!("none of {of} was found to be lost."),
         (_, lost, _) => format!("{} of {of} were lost.", count(lost)),
     };
