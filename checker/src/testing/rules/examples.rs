@@ -516,11 +516,11 @@ fn final_read(process: u32, outcome: &str, value: &str) -> String {
 }
 
 #[test]
-fn an_indeterminate_update_that_was_read_must_remain() {
+fn only_a_broadcast_must_keep_an_indeterminate_update_that_was_read() {
     for (model, f, without, with, expected) in [
         (BuiltIn::Broadcast, "broadcast", "[]", "[4]", "lost"),
-        (BuiltIn::Set, "add", "[]", "[4]", "unknown"),
-        (BuiltIn::Counter, "add", "0", "4", "unknown"),
+        (BuiltIn::Set, "add", "[]", "[4]", "valid"),
+        (BuiltIn::Counter, "add", "0", "4", "valid"),
     ] {
         let (added, read) = (info(9, f, "4"), |value| op(1, "read", "nil", "ok", value));
         let after = |first, last| verdict(model, &[&added, &read(first), &final_read(1, "ok", last)]);
@@ -529,7 +529,11 @@ fn an_indeterminate_update_that_was_read_must_remain() {
             [after(with, with), after(without, with), after(without, without)],
             ["valid"; 3]
         );
-        assert_eq!(verdict(model, &[&added, &read(with), &read(without)]), "unknown");
+        let warnings = report(model, &[&added, &read(with), &final_read(1, "ok", without)]).warnings;
+        assert_eq!(
+            warnings.iter().any(|it| it.contains("rollback")),
+            expected == "valid"
+        );
     }
 }
 
@@ -538,12 +542,11 @@ fn only_decrements_explain_a_lower_final_count() {
     let added = info(9, "add", "7") + &ok(0, "add", "-2");
     let after = |(first, last)| {
         let read = op(1, "read", "nil", "ok", first);
-        verdict(BuiltIn::Counter, &[&added, &read, &final_read(1, "ok", last)])
+        report(BuiltIn::Counter, &[&added, &read, &final_read(1, "ok", last)])
+            .warnings
+            .len()
     };
-    assert_eq!(
-        [("5", "-2"), ("7", "5"), ("0", "-2")].map(after),
-        ["unknown", "valid", "valid"]
-    );
+    assert_eq!([("5", "-2"), ("7", "5"), ("0", "-2")].map(after), [1, 0, 0]);
 }
 
 #[test]

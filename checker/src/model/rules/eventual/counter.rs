@@ -6,9 +6,9 @@ use std::collections::BinaryHeap;
 
 use super::readers::Readers;
 use super::totals::{self, Limit, Totals};
-use super::{Finals, NOT_CONVERGED, NOT_FINAL, Read, interval, no_final_read};
+use super::{Finals, NOT_CONVERGED, NOT_FINAL, ROLLED_BACK, Read, interval, no_final_read};
 use crate::budget::Budget;
-use crate::call::{Datum, Process};
+use crate::call::Datum;
 use crate::model::counter::{Op, added_to, keyed_op};
 use crate::model::lower::BadCall;
 use crate::model::rules::table::Objects;
@@ -39,9 +39,7 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
                 counter
                     .open
                     .extend(end_ns.map(|end_ns| Reverse((end_ns, at, seen))));
-                if end_ns.is_some() && counter.greatest.as_ref().is_none_or(|(_, most)| *most < seen) {
-                    counter.greatest = Some((call.process.clone(), seen));
-                }
+                counter.greatest = counter.greatest.max(end_ns.map(|_| seen));
                 counter.finals.note_read(whole.marks, at, call, seen);
             }
         }
@@ -80,8 +78,8 @@ struct Counter {
     high: i128,
     /// The end, the position and the result of each read that may include later additions.
     open: BinaryHeap<Reverse<(u64, u32, i64)>>,
-    /// The greatest result of any read, with its process.
-    greatest: Option<(Process, i64)>,
+    /// The greatest result of any read.
+    greatest: Option<i64>,
     finals: Finals<i64>,
     /// The sum of the additions that returned before the first final read began, and the other additions.
     early_sum: i128,
@@ -179,17 +177,21 @@ impl Counter {
             return;
         };
         // An earlier read may lack any decrement, so only a greater difference shows a missing increment.
-        let earlier = (self.greatest.as_ref())
-            .filter(|(_, high)| i128::from(low.value) < i128::from(*high) + self.low)
-            .map(|(process, high)| (process, *high));
-        let last = settled().max_by_key(|read| read.value);
-        if let Some((process, high)) = earlier.or(last.map(|read| (&read.process, read.value)))
-            && low.value < high
+        if self
+            .greatest
+            .is_some_and(|high| i128::from(low.value) < i128::from(high) + self.low)
         {
+            findings.warn(ROLLED_BACK);
+        }
+        let high = match self.low {
+            // Without decrements, no later final read may return less than an earlier one.
+            0 => self.finals.reads.iter().max_by_key(|read| read.value),
+            _ => settled().max_by_key(|read| read.value),
+        };
+        if let Some(high) = high.filter(|high| low.value < high.value) {
             findings.doubt(|| {
                 format!(
-                    "process {}'s last read returned {}, but a read of process {process} returned {high}, so {NOT_CONVERGED}",
-                    low.process, low.value
+                    "process {}'s last read returned {}, but a final read of process {} returned {}, so {NOT_CONVERGED}", low.process, low.value, high.process, high.value
                 )
             });
         }

@@ -5,7 +5,7 @@
 //! them). These must show every update that was acknowledged before they began. If no read is marked, the last read of
 //! each process is used, provided that it began after the last update. An update that such a read lacks may still
 //! arrive, so the verdict is unknown. A value that no update can have produced is a violation in any read. An
-//! indeterminate update must remain once it was read, and every client must complete a final read.
+//! indeterminate broadcast must remain once it was read, and every client must complete a final read.
 
 mod counter;
 mod queue;
@@ -84,6 +84,8 @@ impl<T> Finals<T> {
         }
     }
 }
+
+const ROLLED_BACK: &str = "an update that was never acknowledged was read, but the last reads lack it; eventual consistency allows such a rollback";
 
 /// Makes the verdict unknown, because no read shows the final state.
 fn no_final_read(marks: &Marks, findings: &mut Findings) {

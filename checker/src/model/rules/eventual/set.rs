@@ -1,7 +1,7 @@
 //! A grow-only set. The first pass records the additions, and the second compares the reads with them.
 
 use super::readers::Readers;
-use super::{Finals, NOT_CONVERGED, NOT_FINAL, interval, no_final_read};
+use super::{Finals, NOT_CONVERGED, NOT_FINAL, ROLLED_BACK, interval, no_final_read};
 use crate::call::{Call, Datum};
 use crate::model::lower::{BadCall, Symbols, answer, may_have_happened};
 use crate::model::rules::table::{Objects, OptionalCall, Table};
@@ -207,8 +207,8 @@ impl Set {
         }
     }
 
-    /// Reports the elements that were read, but are in no final read. A broadcast must deliver them, as in Maelstrom. In
-    /// a store with quorums, they may be at too few replicas for every read to return them.
+    /// Reports the elements that were read, but are in no final read. A broadcast must deliver them, as in Maelstrom. A
+    /// store may roll back an update that it has not acknowledged.
     fn report_vanished(
         &self,
         whole: &Whole<'_, impl Source>,
@@ -226,8 +226,10 @@ impl Set {
         if self.is_broadcast && self.is_complete && whole.marks.has_finals() {
             let example = || Example::new([add, observed, last.at], reason()).on(key);
             findings.found_many("lost", vanished.len() as u64, example);
-        } else {
+        } else if self.is_broadcast {
             findings.doubt(|| format!("{}, so {NOT_CONVERGED}", reason()));
+        } else {
+            findings.warn(ROLLED_BACK);
         }
     }
 }
