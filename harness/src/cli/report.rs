@@ -21,7 +21,7 @@ use crate::store::{ComparisonFolder, RunFolder};
 pub(super) struct ReportArgs {
     /// Directory of a run (such as store/latest), a comparison or a campaign, or a campaign database
     run: PathBuf,
-    /// Write bug-report.md instead: a self-contained report of the violation for the system's maintainers
+    /// Write bug-report.md instead: a self-contained report of the finding for the system's maintainers
     #[arg(long)]
     bug: bool,
 }

@@ -40,7 +40,7 @@ pub struct ComparisonOptions {
     /// Read modes to test; SYSTEM/MODE applies to one system [default: all]
     #[arg(long = "read-mode", visible_alias = "read-modes", value_name = "MODE,…", value_delimiter = ',', help_heading = "Systems", add = completion::read_mode())]
     pub read_modes: Vec<String>,
-    /// Cluster sizes [default: 3,5, or the size of a compose file or of a system that needs more than 3]
+    /// Cluster sizes [default: 3,5, or the size of a compose file, or the one that the systems need]
     #[arg(
         long,
         value_name = "N,…",
