@@ -1,0 +1,162 @@
+//! Small histories on both sides of the rules for leases and guarded registers.
+
+use super::*;
+
+/// The verdict on leases of one second. Each operation is its time in milliseconds, key, function and result.
+fn lease_verdict(mut ops: Vec<(u64, u64, &str, &str)>) -> &'static str {
+    ops.sort_unstable();
+    let mut text = String::new();
+    for (process, (ms, key, f, result)) in (0..).zip(ops) {
+        let requested = if f == "grant" { "1000" } else { "nil" };
+        let outcome = if result == "nil" { "info" } else { "ok" };
+        for (end, line) in (0..).zip(op(process, f, requested, outcome, result).lines()) {
+            writeln!(text, "{{:time {} :key {key} {}", ms * 1_000_000 + end, &line[1..]).unwrap();
+        }
+    }
+    verdict(BuiltIn::LeaseExpiry, &[&text])
+}
+
+#[test]
+fn a_repeated_grant_neither_hides_nor_causes_a_violation() {
+    let other = [
+        (0, 2, "grant", "1000"),
+        (10, 2, "read", "true"),
+        (1500, 2, "read", "false"),
+    ];
+    let early = [
+        (0, "grant", "nil"),
+        (10, "read", "true"),
+        (100, "read", "false"),
+        (5000, "grant", "1000"),
+    ];
+    let late = [
+        (0, "grant", "nil"),
+        (10, "grant", "1000"),
+        (1500, "read", "false"),
+        (1600, "read", "true"),
+    ];
+    for ops in [early, late] {
+        let ops = ops.map(|(ms, f, result)| (ms, 1, f, result));
+        assert_eq!(lease_verdict([&ops[..], &other].concat()), "unknown");
+    }
+}
+
+#[test]
+fn a_lease_lasts_for_its_ttl_after_each_renewal() {
+    let start = [(0, 1, "grant", "1000"), (10, 1, "read", "true")];
+    for (ops, expected) in [
+        (&[][..], "unknown"),
+        (&[(1000, 1, "read", "false")], "valid"),
+        (&[(900, 1, "read", "false")], "early-expiry"),
+        (&[(900, 1, "renew", "false")], "early-expiry"),
+        (
+            &[(800, 1, "renew", "true"), (1700, 1, "read", "false")],
+            "early-expiry",
+        ),
+        (&[(800, 1, "renew", "nil"), (1700, 1, "read", "false")], "valid"),
+        (
+            &[(1000, 1, "read", "false"), (1100, 1, "read", "true")],
+            "revived-lease",
+        ),
+    ] {
+        assert_eq!(lease_verdict([&start, ops].concat()), expected, "{ops:?}");
+    }
+}
+
+#[test]
+fn a_lease_is_late_only_after_one_leader_was_available_for_long() {
+    let late = |interval_ms: usize, later_term, more: &[_]| {
+        let mut ops = vec![
+            (0, 1, "grant", "1000"),
+            (10_001, 1, "read", "true"),
+            (10_002, 1, "read", "false"),
+        ];
+        for ms in (100..10_000).step_by(interval_ms) {
+            ops.push((
+                ms,
+                ms,
+                "grant",
+                if ms < 5_000 {
+                    "{:ttl 1000 :term 1}"
+                } else {
+                    later_term
+                },
+            ));
+        }
+        ops.extend_from_slice(more);
+        lease_verdict(ops)
+    };
+    let (same, next) = ("{:ttl 1000 :term 1}", "{:ttl 1000 :term 2}");
+    assert_eq!(late(100, same, &[]), "late-expiry");
+    assert_eq!(late(100, next, &[]), "valid");
+    assert_eq!(late(2_500, same, &[]), "valid");
+    assert_eq!(late(1_250, same, &[]), "unknown");
+    assert_eq!(late(100, same, &[(50, 1, "renew", "nil")]), "valid");
+    assert_eq!(late(100, same, &[(5_050, 1, "renew", "true")]), "valid");
+}
+
+#[test]
+fn a_lease_is_measured_only_with_timestamps() {
+    let (first, second) = (op(0, "acquire", "5", "ok", "1"), op(1, "acquire", "5", "ok", "2"));
+    let lock = |ops: &[&str]| verdict(BuiltIn::LeasedLock, ops);
+    assert_eq!(lock(&[&first, &second]), "unknown");
+    assert_eq!(lock(&[&first, &ok(0, "release", "1"), &second]), "valid");
+    assert_eq!(lock(&[&first, &ok(0, "release", "nil"), &second]), "valid");
+    assert_eq!(lock(&[&first, &ok(1, "release", "nil"), &second]), "unknown");
+    assert_eq!(
+        lock(&[&first, &op(0, "release", "1", "ok", "false"), &second]),
+        "unknown"
+    );
+    assert_eq!(lock(&[&second, &first]), "token-went-back");
+    let timed = |step_ms: u64| {
+        let mut text = String::new();
+        for (at, line) in (0..).zip(first.lines().chain(second.lines())) {
+            writeln!(text, "{{:time {} {}", at * step_ms * 1_000_000, &line[1..]).unwrap();
+        }
+        text
+    };
+    assert_eq!((lock(&[&timed(1)]), lock(&[&timed(2)])), ("held-twice", "valid"));
+    let unlimited = report(BuiltIn::LeasedLock, &[&op(0, "acquire", "nil", "ok", "1")]);
+    assert!(unlimited.warnings[0].contains("not checked"), "{unlimited:?}");
+}
+
+#[test]
+fn a_guarded_register_does_not_return_less_than_was_written() {
+    let written = ok(0, "write", "1") + &ok(0, "write", "2") + &info(5, "write", "3");
+    let after = |value| {
+        verdict(
+            BuiltIn::LeasedLock,
+            &[&written, &op(1, "read", "nil", "ok", value)],
+        )
+    };
+    assert_eq!(
+        ["nil", "1", "2", "3"].map(after),
+        ["lost-update", "lost-update", "valid", "valid"]
+    );
+    let read = op(1, "read", "nil", "ok", "0");
+    let (invoked, completed) = read.split_once('\n').unwrap();
+    assert_eq!(
+        verdict(BuiltIn::LeasedLock, &[invoked, &written, completed]),
+        "valid"
+    );
+}
+
+#[test]
+fn a_guarded_register_keeps_what_was_read() {
+    let after = |(first, second)| {
+        let read = |value| op(1, "read", "nil", "ok", value);
+        verdict(
+            BuiltIn::LeasedLock,
+            &[&info(5, "write", "3"), &read(first), &read(second)],
+        )
+    };
+    assert_eq!(
+        [("3", "2"), ("2", "3"), ("2", "9"), ("9", "9")].map(after),
+        ["lost-update", "valid", "unknown", "valid"]
+    );
+    let reads = ok(1, "write", "1") + &op(1, "read", "nil", "ok", "1") + &op(1, "read", "nil", "ok", "7");
+    assert_eq!(
+        verdict(BuiltIn::LeasedLock, &[&reads, &ok(1, "write", "8")]),
+        "unknown"
+    );
+}
