@@ -84,7 +84,10 @@ pub(super) fn examine(
         });
         match outcome {
             Ok(outcome) => {
-                shortage = match outcome.is_out_of_memory() {
+                let mut claims = outcome.checked.claims.iter();
+                let is_short =
+                    outcome.is_out_of_memory() || claims.any(|claim| claim.reason == memory::SHORTAGE);
+                shortage = match is_short {
                     true => Some(out_of_memory(folder)),
                     false => outcome.gap,
                 };
