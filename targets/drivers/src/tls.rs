@@ -9,6 +9,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
     AlertDescription, CertificateError, ClientConfig, ClientConnection, ConfigBuilder, DigitallySignedStruct,
@@ -29,7 +30,7 @@ pub(crate) struct Tls {
     ca: Option<PathBuf>,
     throwaway_ca: Option<PathBuf>,
     /// The client's certificate chain and its key.
-    pub(crate) identity: Option<(PathBuf, PathBuf)>,
+    identity: Option<(PathBuf, PathBuf)>,
     pub(crate) verifies: bool,
     /// The name that the certificate of each node must have.
     names: Vec<(SocketAddr, ServerName<'static>)>,
@@ -102,6 +103,19 @@ impl Tls {
     pub(crate) fn authorities(&self) -> io::Result<&[CertificateDer<'static>]> {
         self.config()?;
         Ok(self.authorities.get().map_or(&[], Vec::as_slice))
+    }
+
+    /// The client's certificate chain and its key, for a library that must be able to parse the certificate.
+    pub(crate) fn parsable_identity(&self) -> io::Result<Option<(PathBuf, PathBuf)>> {
+        if let Some((cert, _)) = &self.identity
+            && let Err(error) = ParsedCertificate::try_from(&certificates("cert", cert)?[0])
+        {
+            return Err(rejected(format!(
+                "this driver cannot use the certificate in {}: {error}; issue one of X.509 version 3, for example with `openssl x509 -req -extfile FILE`",
+                cert.display()
+            )));
+        }
+        Ok(self.identity.clone())
     }
 
     fn load(&self) -> io::Result<ClientConfig> {

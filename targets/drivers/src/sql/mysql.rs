@@ -203,7 +203,7 @@ fn ssl_options(tls: &Tls, addr: SocketAddr) -> io::Result<SslOpts> {
             "the host trusts no certificate authority; set `tls.ca` in [client]",
         ));
     }
-    let identity = tls.identity.clone();
+    let identity = tls.parsable_identity()?;
     Ok(SslOpts::default()
         .with_root_certs(authorities.iter().map(|der| der.to_vec().into()).collect())
         // The library needs some authority even if it verifies nothing.

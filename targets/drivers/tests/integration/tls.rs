@@ -147,7 +147,10 @@ V5ulA/ewbe58iVjcDiTRdfgB84gA
     assert!(found.contains("does not belong to the certificate"), "{found}");
     // This server requests no certificate, so the key need not match.
     std::fs::write(&cert, VERSION_1).unwrap();
-    assert_eq!(rejection(addr, tls).await, None);
+    assert_eq!(rejection(addr, tls.clone()).await, None);
+    let (driver, at) = configure(&json!({"driver": "mysql", "tls": tls}), addr);
+    let error = driver.status(at).await.unwrap_err().to_string();
+    assert!(error.contains("X.509 version 3"), "{error}");
 }
 
 #[tokio::test]
