@@ -13,6 +13,7 @@ use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{
     EventKind, FaultKind, FaultVariant, FileOp, Schedule, ScheduledFault, Trigger,
 };
+use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::FaultRecord;
 
 use self::phases::{Phase, points};
@@ -98,6 +99,8 @@ pub(super) struct CrashPoints {
     /// The number of attempts to record the points, and the seed of the run that is doing so.
     surveys: u32,
     surveying: Option<u64>,
+    /// The actions that exceeded the time of the last survey.
+    omitted_actions: Vec<&'static str>,
     waiting: VecDeque<Crash>,
     /// The crashes in progress, each with the seed of its run and the ids of its faults.
     running: Vec<(u64, std::ops::Range<usize>, Crash)>,
@@ -122,6 +125,7 @@ impl CrashPoints {
             coincidences: BTreeSet::new(),
             surveys: 0,
             surveying: None,
+            omitted_actions: Vec::new(),
             waiting: VecDeque::new(),
             running: Vec::new(),
             random: Random::new(seed, "crash points"),
@@ -135,6 +139,17 @@ impl CrashPoints {
             .enumerate()
             .filter(|(index, _)| !self.coincidences.contains(index));
         real.map(|(_, point)| point.clone()).collect()
+    }
+
+    /// The limit of a hunt whose survey omitted actions.
+    pub(super) fn limit(&self) -> Option<Limit> {
+        (!self.omitted_actions.is_empty()).then(|| {
+            let detail = format!(
+                "the survey of crash points had no time for these actions: {}",
+                self.omitted_actions.join(", ")
+            );
+            Limit::of_run("unsurveyed-actions", detail, Some("raise --budget".to_owned()))
+        })
     }
 
     /// The file operations that only an election causes, such as persisting a vote. A rename completes the step of the
@@ -224,6 +239,7 @@ impl CrashPoints {
                     };
                 faults.push(fault);
             }
+            self.omitted_actions = self.phases[faults.len()..].iter().map(|it| it.name).collect();
         } else {
             now_ms = times.start_ms + CATCH_UP_MS;
             let is_allowed = |crash: &&Crash| may_be_heavy || !self.needs_writes(**crash);
@@ -449,11 +465,14 @@ mod tests {
     #[test]
     fn a_survey_omits_the_actions_that_exceed_its_time() {
         let field = Field::unrestricted("etcd");
-        let has_actions = |left_ms| {
-            let survey = CrashPoints::new(&field, 1).next(&field, (Times::FAST, left_ms), true);
-            survey.unwrap().schedule.kinds().contains(&FaultKind::Action)
-        };
-        assert_eq!([1_000, u64::MAX].map(has_actions), [false, true]);
+        let action = field.system.properties().actions[0].name;
+        for (left_ms, fits) in [(1_000, false), (u64::MAX, true)] {
+            let mut crashes = CrashPoints::new(&field, 1);
+            let survey = crashes.next(&field, (Times::FAST, left_ms), true).unwrap();
+            assert_eq!(survey.schedule.kinds().contains(&FaultKind::Action), fits);
+            let names_action = crashes.limit().map(|it| it.detail.contains(action));
+            assert_eq!(names_action, (!fits).then_some(true));
+        }
     }
 
     #[test]

@@ -88,6 +88,9 @@ impl Search<'_> {
         if record.found.is_none() && record.missing_evidence().is_none() {
             assessment.gaps.extend(self.field.untested.gaps());
         }
+        if record.found.is_none() && !self.only_surveys {
+            assessment.limits.extend(self.crash_points.limit());
+        }
         let unfinished = match self.executor.interrupted() {
             Some(_) => Some("A signal ended the hunt, so its last runs were not checked.".to_owned()),
             None => self.invalid_options().or_else(|| {
