@@ -205,6 +205,17 @@ impl Record {
         Some(format!("{runs} ended as unknown; in the last, {last}."))
     }
 
+    /// A sentence for each assertion that never passed, and for each action that never succeeded.
+    pub(super) fn unreached(&self) -> impl Iterator<Item = String> {
+        let assertions = self.assertions.iter().filter(|(_, has_passed)| !**has_passed);
+        let actions = self.actions.iter().filter(|(_, has_succeeded)| !**has_succeeded);
+        assertions
+            .map(|(title, _)| format!("{title} was not reached or not true in any run."))
+            .chain(actions.map(|(name, _)| {
+                format!("The action {name} never succeeded; check it with `run --nemesis action:{name}`.")
+            }))
+    }
+
     /// A sentence for each type of run that ended with an error.
     pub(super) fn errors(&self) -> impl Iterator<Item = String> {
         self.failed.iter().map(|failed| {
@@ -270,16 +281,7 @@ impl Record {
                 paragraphs.push(format!("✓ {}: no violation found", self.subject));
                 paragraphs.push(format!("{tried}. {}", self.seen.text()));
                 paragraphs.extend(self.incomplete());
-                let missed = self.assertions.iter().filter(|(_, has_passed)| !**has_passed);
-                paragraphs.extend(
-                    missed.map(|(title, _)| format!("? {title} was not reached or not true in any run")),
-                );
-                let failed = self.actions.iter().filter(|(_, has_succeeded)| !**has_succeeded);
-                paragraphs.extend(failed.map(|(name, _)| {
-                    format!(
-                        "? The action {name} never succeeded; check it with `run --nemesis action:{name}`."
-                    )
-                }));
+                paragraphs.extend(self.unreached().map(|text| format!("? {text}")));
                 if self.failovers == Some(0) {
                     paragraphs.push(format!(
                         "{NO_FAILOVER} If the leader is fixed, set `failover = false` in the system file."

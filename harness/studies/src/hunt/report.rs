@@ -178,8 +178,11 @@ pub(super) fn page(
     record: &Record,
     assessment: &Assessment,
     effort: &Effort,
-    (bugs, omissions, grid): (Vec<Bug>, Vec<String>, Grid),
+    (bugs, mut omissions, grid): (Vec<Bug>, Vec<String>, Grid),
 ) -> String {
+    if record.found.is_none() {
+        omissions.extend(record.unreached());
+    }
     let mut strategies = Vec::from_iter(effort.0.iter().map(|(name, totals)| Strategy {
         name: name.clone(),
         runs: totals.runs,
@@ -200,4 +203,26 @@ pub(super) fn page(
         strategies,
     };
     hunt.page()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_names_unreached_assertions_and_actions() {
+        let record = Record {
+            assertions: [("queue-full".to_owned(), false), ("queue-empty".to_owned(), true)].into(),
+            actions: [("defragment".to_owned(), false)].into(),
+            ..Record::default()
+        };
+        let parts = (Vec::new(), Vec::new(), Grid::default());
+        let html = page(&record, &Assessment::default(), &Effort::default(), parts);
+        let texts = [
+            "queue-full was not reached",
+            "defragment never succeeded",
+            "queue-empty",
+        ];
+        assert_eq!(texts.map(|text| html.contains(text)), [true, true, false]);
+    }
 }
