@@ -44,16 +44,11 @@ pub fn stored(run: &RunFolder) -> Cause {
 /// The faults that an explanation names for its anomaly.
 #[must_use]
 pub fn named_faults<'a>(cause: &Cause, results: &'a RunResults) -> Vec<&'a FaultRecord> {
-    let Some(end_ns) = cause.anomaly_ns else {
-        return Vec::new();
-    };
+    // The line that counts the omitted faults has the time of the first of them, so the time does not identify a fault.
     let is_listed = |fault: &&FaultRecord| {
-        describe(fault, end_ns).iter().any(|own| {
-            cause
-                .events
-                .iter()
-                .any(|it| (it.time, &it.source) == (own.time, &own.source))
-        })
+        let label = label(fault);
+        let mut lines = cause.events.iter().filter(|it| it.source == source::FAULT);
+        lines.any(|it| it.text.starts_with(&label))
     };
     results.faults.iter().filter(is_listed).collect()
 }
@@ -259,6 +254,11 @@ fn ends<T>(mut all: Vec<T>) -> Vec<T> {
     all
 }
 
+/// The beginning of the line that describes a fault.
+fn label(fault: &FaultRecord) -> String {
+    format!("fault {}:", fault.id)
+}
+
 fn describe(fault: &FaultRecord, anomaly_ns: u64) -> Vec<Entry> {
     let until = fault
         .stop_ns
@@ -268,8 +268,8 @@ fn describe(fault: &FaultRecord, anomaly_ns: u64) -> Vec<Entry> {
         .as_ref()
         .map_or(String::new(), |trigger| format!(", {trigger}"));
     let summary = format!(
-        "fault {}: {} {} of {}{trigger}, until {until}",
-        fault.id,
+        "{} {} {} of {}{trigger}, until {until}",
+        label(fault),
         fault.kind,
         fault.variant,
         fault.nodes.join(", ")
@@ -353,6 +353,25 @@ fn others(results: &RunResults, history: &History, stale: &[ReadStaleness]) -> O
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_fault_that_is_only_counted_is_not_named() {
+        let fault = |id: u32| FaultRecord {
+            id,
+            start_ns: id.into(),
+            ..FaultRecord::default()
+        };
+        let results = RunResults {
+            faults: [1, 10].map(fault).into(),
+            ..RunResults::default()
+        };
+        let mut cause = Cause::default();
+        (cause.anomaly_ns, cause.events) = (Some(20), describe(&results.faults[1], 20));
+        let counted = Entry::new(1, None, source::FAULT, "1 more fault".to_owned());
+        cause.events.push(counted);
+        let named = named_faults(&cause, &results);
+        assert_eq!(Vec::from_iter(named.iter().map(|it| it.id)), [10]);
+    }
 
     #[test]
     fn only_faults_before_the_anomaly_are_listed() {
