@@ -190,6 +190,11 @@ impl Bug {
     }
 }
 
+/// Whether the cluster did not recover, or did not serve its clients.
+pub(crate) fn is_lost_service(finding: &Finding) -> bool {
+    finding.kind == FindingKind::Liveness
+}
+
 fn may_have_loss(results: &RunResults) -> bool {
     results
         .assessment

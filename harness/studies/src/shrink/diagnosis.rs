@@ -2,8 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use splitbrain_reports::assessment::FindingKind;
-
+use super::bug::is_lost_service;
 use super::setup::Setup;
 use super::stored::Stored;
 use super::target::Target;
@@ -33,11 +32,7 @@ pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
     let named = cause::named_faults(&cause::stored(&run), &stored.results);
     let is_named = |place: &usize| named.iter().any(|fault| fault.id == schedule.events[*place].id);
     let places = Vec::from_iter((0..schedule.events.len()).filter(is_named));
-    let has_lost_service = stored
-        .results
-        .assessment
-        .confirmed()
-        .any(|it| it.kind == FindingKind::Liveness);
+    let has_lost_service = stored.results.assessment.confirmed().any(is_lost_service);
     let seen_ms = Target::all(&stored.results)
         .first()
         .and_then(|it| it.seen_ms(&stored.results, schedule));

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use splitbrain_reports::assessment::FindingKind;
-
-use super::bug::Bug;
+use super::bug::{Bug, is_lost_service};
 use super::player::Stop;
 use super::record::Step;
 use super::rule::Tally;
@@ -74,11 +72,7 @@ impl Bench {
         // The budget may have ended the measurement early.
         // Each loss of service takes the whole recovery time, so a usual budget allows only one or two.
         let is_enough = |Measured { tally, best, .. }: &Measured| {
-            let is_slow = best
-                .results
-                .assessment
-                .confirmed()
-                .any(|it| it.kind == FindingKind::Liveness);
+            let is_slow = best.results.assessment.confirmed().any(is_lost_service);
             goal == Goal::Rate || tally.failed == tally.of && (tally.of >= MEASURED || is_slow)
         };
         let chosen = match chosen {

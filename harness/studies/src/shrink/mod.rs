@@ -39,6 +39,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use self::bug::Bug;
+pub(crate) use self::bug::is_lost_service;
 pub(crate) use self::episodes::REST_MS;
 use self::leave::{Found, leave};
 use self::measure::Measured;

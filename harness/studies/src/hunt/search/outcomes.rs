@@ -4,7 +4,6 @@ use std::fs;
 use std::path::Path;
 use std::time::Instant;
 
-use splitbrain_reports::assessment::FindingKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 
 use super::{REFUSED_MAX, Search, TRIED};
@@ -22,6 +21,7 @@ use crate::hunt::swarm::with_options;
 use crate::hunt::throttle;
 use crate::hunt::trial::Trial;
 use crate::output;
+use crate::shrink::is_lost_service;
 use crate::store::RunFolder;
 use splitbrain_runner::{history::read_nemesis, logs};
 
@@ -106,11 +106,7 @@ impl Search<'_> {
         let is_complete = !results.interrupted && self.record.weigh_evidence(results);
         let is_overdue = self.overdue.as_ref().is_some_and(|runs| runs.contains(&run));
         self.observed.add_ending(results, &run, is_overdue);
-        let has_lost_service = results
-            .assessment
-            .findings
-            .iter()
-            .any(|it| it.kind == FindingKind::Liveness);
+        let has_lost_service = results.assessment.findings.iter().any(is_lost_service);
         let is_effective = is_complete && is_checked && !has_lost_service;
         self.effort
             .add(&trial.strategy, child.duration, results, is_effective);
