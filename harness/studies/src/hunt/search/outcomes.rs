@@ -115,10 +115,10 @@ impl Search<'_> {
             .retain(|name| !is_effective || Some(*name) != trial.workload());
         self.stalls.learn(&fitted, results);
         // A starved accelerated run fails its requests at any rate.
-        let is_starved = results
-            .evidence
-            .iter()
-            .any(|it| it.name == "speed-sustained" && !it.met);
+        let is_starved = stored
+            .acceleration
+            .as_ref()
+            .is_some_and(|it| it.suggested_speed.is_some());
         if let Some(rate) =
             throttle::rate(&fitted, &self.field).filter(|_| !results.interrupted && !is_starved)
         {
