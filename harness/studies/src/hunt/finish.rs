@@ -54,20 +54,12 @@ fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omi
     });
     let late = Some(search.without_turn()).filter(|it| !it.is_empty());
     let late = late.map(|names| format!("The hunt ended before the turn of {}.", names.join(", ")));
-    let workloads = Some(&search.untested_workloads).filter(|it| !it.is_empty());
-    let fix = match options.crash_points || !options.strategy.is_empty() {
-        true => "Select one with --workload",
-        false => "Raise --budget, or use --workload",
-    };
-    let workloads =
-        workloads.map(|names| format!("Workloads without a complete run: {}. {fix}.", names.join(", ")));
     let followers = search.routes_requests().then(|| {
         "The driver routes its requests, so a follower that was out of service only between two episodes was not detected.".to_owned()
     });
     strategies
         .chain(followers)
         .chain(late)
-        .chain(workloads)
         .chain(search.untested())
         .chain(values)
         .chain(rate)

@@ -7,15 +7,19 @@ use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Gap;
 use splitbrain_reports::results::{ClaimVerdict, RunResults};
 
+use super::field::Field;
 use super::record::UNFINISHED;
+use super::{HuntOptions, loads};
 use crate::verdict::evidence::{DATA_ON_DISK, OF_CONFIGURATION};
 
 #[derive(Debug, Default)]
 pub(super) struct Untested {
     /// The read modes without a decided claim in a complete run.
     pub(super) read_modes: Vec<&'static str>,
-    /// The workloads that the user has named, and that no complete run has had.
-    pub(super) workloads: Vec<&'static str>,
+    /// The workloads without a complete run.
+    workloads: Vec<&'static str>,
+    /// Whether the user has named the workloads, so that a pass requires each.
+    requires_workloads: bool,
     /// Why disk faults could not affect the data of a run.
     off_disk: Option<String>,
     /// The types of fault that took effect in no complete run.
@@ -29,17 +33,17 @@ pub(super) struct Untested {
 }
 
 impl Untested {
-    pub(super) fn new(
-        read_modes: Vec<&'static str>,
-        kinds: Vec<FaultKind>,
-        requested: Vec<FaultKind>,
-        is_partial: bool,
-    ) -> Self {
+    pub(super) fn new(field: &Field, options: &HuntOptions) -> Self {
+        let kinds = Vec::from_iter(field.kinds.iter().map(|(kind, _)| *kind));
+        let is_named = |kind: &FaultKind| !options.nemesis.is_empty() || *kind == FaultKind::Upgrade;
+        let requested = Vec::from_iter(kinds.iter().copied().filter(is_named));
         Self {
-            read_modes,
+            read_modes: loads::read_modes(field, &requested),
+            workloads: field.workloads.iter().map(|it| it.name).collect(),
+            requires_workloads: !options.workload.is_empty(),
             kinds,
             requested,
-            is_partial,
+            is_partial: options.crash_points || !options.strategy.is_empty(),
             ..Self::default()
         }
     }
@@ -97,10 +101,11 @@ impl Untested {
 
     pub(super) fn gaps(&self) -> Vec<Gap> {
         let kinds = Vec::from_iter(self.requested_kinds().map(FaultKind::name));
+        let workloads = Vec::from_iter(self.workloads.iter().copied().filter(|_| self.requires_workloads));
         let of_names = [
             ("read mode", &self.read_modes, "read-mode"),
             ("fault", &kinds, "nemesis"),
-            ("workload", &self.workloads, "workload"),
+            ("workload", &workloads, "workload"),
         ];
         let of_names = of_names
             .into_iter()
@@ -135,14 +140,24 @@ impl Untested {
             .iter()
             .filter(|kind| self.is_partial || !self.requested.contains(kind));
         let modes = self.read_modes.iter().copied().filter(|_| self.is_partial);
-        [
+        let others = [
             ("Read modes", Vec::from_iter(modes)),
             ("Faults", Vec::from_iter(kinds.map(|kind| kind.name()))),
         ]
         .into_iter()
         .filter(|(_, names)| !names.is_empty())
-        .map(|(what, names)| format!("{what} that no complete run tested: {}.", names.join(", ")))
-        .collect()
+        .map(|(what, names)| format!("{what} that no complete run tested: {}.", names.join(", ")));
+        let fix = match self.is_partial {
+            true => "Select one with --workload",
+            false => "Raise --budget, or use --workload",
+        };
+        let workloads = (!self.workloads.is_empty()).then(|| {
+            format!(
+                "Workloads without a complete run: {}. {fix}.",
+                self.workloads.join(", ")
+            )
+        });
+        workloads.into_iter().chain(others).collect()
     }
 }
 
@@ -169,10 +184,26 @@ mod tests {
     }
 
     #[test]
+    fn a_workload_that_the_user_has_not_named_is_only_an_omission() {
+        let untested = Untested {
+            workloads: vec!["set"],
+            ..Untested::default()
+        };
+        assert!(untested.gaps().is_empty());
+        assert!(untested.omissions()[0].contains("complete run: set."));
+    }
+
+    #[test]
     fn a_gap_stays_open_until_a_complete_run_closes_it() {
         use FaultKind::{Kill, Pause, Power};
-        let mut untested = Untested::new(vec!["a", "b"], vec![Kill, Pause, Power], vec![Kill, Power], false);
-        untested.workloads = vec!["set"];
+        let mut untested = Untested {
+            read_modes: vec!["a", "b"],
+            workloads: vec!["set"],
+            requires_workloads: true,
+            kinds: vec![Kill, Pause, Power],
+            requested: vec![Kill, Power],
+            ..Untested::default()
+        };
         let mut gaps_after = |results: RunResults, is_complete| {
             untested.learn(&results, Some("set"), is_complete);
             Vec::from_iter(untested.gaps().into_iter().map(|it| it.detail)).join(" ")

@@ -9,8 +9,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use splitbrain_nemesis::schedule::FaultKind;
-
 use super::HuntOptions;
 use super::corpus::Corpus;
 use super::crash_points::CrashPoints;
@@ -19,7 +17,6 @@ use super::field::Field;
 use super::findings::Finding;
 use super::generator::Generator;
 use super::governor::Governor;
-use super::loads;
 use super::observed::Observed;
 use super::overdue;
 use super::pacing::Pacing;
@@ -107,8 +104,6 @@ pub(super) struct Search<'a> {
     only_surveys: bool,
     /// The selected strategies of which no run has injected a fault yet.
     pub(super) untried: Vec<&'static str>,
-    /// The workloads without a complete run.
-    pub(super) untested_workloads: Vec<&'static str>,
     stalls: Stalls<Trial>,
     pub(super) starts: Starts,
     /// The CPU time of the runs that have finished.
@@ -166,18 +161,7 @@ impl<'a> Search<'a> {
             governor,
             memory,
         } = plan;
-        let kinds = Vec::from_iter(field.kinds.iter().map(|(kind, _)| *kind));
-        let is_named = |kind: &FaultKind| !options.nemesis.is_empty() || *kind == FaultKind::Upgrade;
-        let requested = Vec::from_iter(kinds.iter().copied().filter(is_named));
-        let is_partial = options.crash_points || !options.strategy.is_empty();
-        field.untested = Untested::new(
-            loads::read_modes(&field, &requested),
-            kinds,
-            requested,
-            is_partial,
-        );
-        let named = field.workloads.iter().filter(|_| !options.workload.is_empty());
-        field.untested.workloads = named.map(|it| it.name).collect();
+        field.untested = Untested::new(&field, options);
         let selected = turns.iter().filter(|_| !options.strategy.is_empty());
         let needs_faults =
             !field.kinds.is_empty() && turns.iter().any(|it| !matches!(it, Strategy::Contention));
@@ -189,7 +173,6 @@ impl<'a> Search<'a> {
             crash_points: CrashPoints::new(&field, seed),
             only_surveys: !options.strategy.is_empty(),
             untried,
-            untested_workloads: field.workloads.iter().map(|it| it.name).collect(),
             stalls: Stalls::default(),
             starts: Starts::new(&field.varied),
             cpu_seconds: 0.0,

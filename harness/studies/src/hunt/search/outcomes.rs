@@ -111,8 +111,6 @@ impl Search<'_> {
         self.effort
             .add(&trial.strategy, child.duration, results, is_effective);
         self.field.untested.learn(results, trial.workload(), is_effective);
-        self.untested_workloads
-            .retain(|name| !is_effective || Some(*name) != trial.workload());
         self.stalls.learn(&fitted, results);
         // A starved accelerated run fails its requests at any rate.
         let is_starved = stored
