@@ -35,6 +35,7 @@ mod trial;
 pub use splitbrain_simulator::ddmin;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 
@@ -52,6 +53,7 @@ use self::target::Target;
 use self::trial::{Bench, Trials};
 use crate::bugs::choose_bug;
 use crate::config::Speed;
+use crate::executor::status::roughly;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -64,6 +66,8 @@ const TRIED: &str = "tried";
 /// The default budget: this many times the length of the run, and at least this long.
 const BUDGET_RUNS: u32 = 40;
 const BUDGET_MIN: Span = Span::seconds(20 * 60);
+/// A wait for recovery is reported from this duration on.
+const LONG_WAIT: Duration = Duration::from_secs(10);
 /// What is added to the name of a run.
 const SUFFIX: &str = "-shrunk";
 
@@ -163,13 +167,22 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
         false => stored.test.name.clone() + SUFFIX,
     };
     let folder = new_entry(&store, &name, &Utc::now().compact(), stored.test.seed)?;
-    let player = Player::new(&folder.join(TRIED), options.budget(&stored).0)?;
+    let wait = stored.recovery_wait();
+    let player = Player::new(&folder.join(TRIED), options.budget(&stored).0, wait)?;
     let mut known = Target::all(&stored.results);
     if options.any_anomaly {
         known = known.iter().map(Target::of_any_kind).collect();
     }
     let bench = Bench::new(Box::new(player), Progress::start(), name, known);
     bench.progress.say(&format!("seed {}", stored.test.seed));
+    if wait >= LONG_WAIT && stored.test.spec().is_some() {
+        let note = format!(
+            "note: each failing run waits about {} for a recovery; to shorten that, lower `recovery-time` in \
+             the system file, and shrink a new run of the test",
+            roughly(wait)
+        );
+        bench.progress.say(&output::wrap(&note, output::width()));
+    }
     look(options, &stored, &speeds, &folder, bench).inspect_err(|_| tidy(&folder))
 }
 
@@ -197,8 +210,12 @@ fn look(
         Err(Stop::Budget) => {
             bench.progress.finish();
             tidy(folder);
+            let wait = match stored.recovery_wait().as_secs() {
+                0 => String::new(),
+                seconds => format!(", and a failing run then waits {seconds} s for a recovery"),
+            };
             return Err(Failure::Usage(format!(
-                "--budget {} is too short for one run: the load alone takes {}; run `splitbrain shrink` with a larger --budget",
+                "--budget {} is too short for one run: the load alone takes {}{wait}; run `splitbrain shrink` with a larger --budget",
                 options.budget(stored),
                 stored.test.time_limit
             )));

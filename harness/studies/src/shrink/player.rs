@@ -62,8 +62,13 @@ pub(super) trait Play {
         Vec::new()
     }
 
-    /// How long a run probably takes: its load, and what runs took beyond theirs so far, in the mean.
+    /// How long a run probably takes: its load, and the mean overhead of earlier runs or the recovery wait.
     fn estimate(&self, setup: &Setup) -> Duration;
+
+    /// The part of the estimate that only a failing run needs, because it waits for a recovery.
+    fn recovery_wait(&self) -> Duration {
+        Duration::ZERO
+    }
 
     /// What may be spent yet.
     fn left(&self) -> Duration;
@@ -82,6 +87,7 @@ pub(super) struct Player {
     store: PathBuf,
     /// Of all runs together.
     beyond_load: Duration,
+    recovery_wait: Duration,
     runs: u32,
     setups: u32,
     /// How many runs the machine can sustain, by the CPU time of the last ones.
@@ -93,12 +99,13 @@ pub(super) struct Player {
 impl Player {
     /// # Errors
     /// [`Failure::Host`] if signals cannot be listened for.
-    pub(super) fn new(store: &Path, budget: Duration) -> Result<Self> {
+    pub(super) fn new(store: &Path, budget: Duration, recovery_wait: Duration) -> Result<Self> {
         fs::create_dir_all(store).map_err(|error| Failure::not_writable(store, &error))?;
         Ok(Self {
             executor: Batches::new(Some(budget))?,
             store: store.to_owned(),
             beyond_load: Duration::ZERO,
+            recovery_wait,
             runs: 0,
             setups: 0,
             jobs: 1,
@@ -164,10 +171,15 @@ impl Play for Player {
 
     fn estimate(&self, setup: &Setup) -> Duration {
         let beyond_load = match self.runs {
-            0 => BEYOND_LOAD,
-            runs => self.beyond_load / runs,
+            0 => BEYOND_LOAD + self.recovery_wait,
+            // Passing runs lower the mean, but the budget must allow the next run to fail.
+            runs => (self.beyond_load / runs).max(self.recovery_wait),
         };
         setup.expected() + beyond_load
+    }
+
+    fn recovery_wait(&self) -> Duration {
+        self.recovery_wait
     }
 
     fn arguments(&mut self, setup: &Setup, name: &str) -> Result<Vec<String>> {

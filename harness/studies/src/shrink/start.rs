@@ -77,8 +77,10 @@ pub(super) fn choose(
     for (origin, what, setup) in candidates {
         let (origin, player) = (*origin, &bench.player);
         let is_part = [Origin::Diagnosis, Origin::Episode].contains(&origin);
-        // Half of the budget is kept for the original run, and for shrinking.
-        if is_part && player.elapsed() + 2 * player.estimate(setup) > player.left() {
+        let failing = player.estimate(setup);
+        let passing = failing.saturating_sub(player.recovery_wait());
+        // If a part passes, half of the budget must remain for the original run, and for shrinking.
+        if is_part && failing.max(player.elapsed() + 2 * passing) > player.left() {
             continue;
         }
         let goal = if origin == Origin::Diagnosis {

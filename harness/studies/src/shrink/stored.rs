@@ -1,10 +1,13 @@
 //! The stored run that is to be made smaller, if it can be.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
+use super::bug::is_lost_service;
+use super::setup::Setup;
 use super::target::Target;
 use crate::calibrate::SLOW_FAILOVER;
 use crate::config::Speed;
@@ -76,6 +79,17 @@ impl Stored {
         })
     }
 
+    /// How long a run must wait for a recovery before it can fail like this one, in real time.
+    pub(super) fn recovery_wait(&self) -> Duration {
+        if !self.results.assessment.confirmed().all(is_lost_service) {
+            return Duration::ZERO;
+        }
+        // The load continues during that wait.
+        let load = Duration::try_from_secs_f64(self.results.load_seconds).unwrap_or_default();
+        let planned = Setup::new(&self.test, self.test.schedule.clone()).expected();
+        self.test.speed.to_real(load).saturating_sub(planned)
+    }
+
     /// The store that it lies in.
     pub(super) fn store(&self) -> PathBuf {
         // store/<name>/<run>
@@ -138,4 +152,28 @@ fn as_played(folder: &RunFolder, test: &Test) -> Result<Schedule> {
         )));
     }
     Ok(schedule)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::configure;
+    use crate::options::TestOptions;
+    use crate::samples;
+
+    #[test]
+    fn only_a_loss_of_service_needs_the_wait_for_a_recovery() {
+        let test = configure(TestOptions::from_command("splitbrain run --time-limit 9s").unwrap()).unwrap();
+        for finding in &samples::findings()[..5] {
+            let mut stored = Stored {
+                path: PathBuf::new(),
+                test: test.clone(),
+                results: samples::run(std::slice::from_ref(finding)),
+                as_played: Schedule::default(),
+            };
+            stored.results.load_seconds = 129.0;
+            let seconds = if is_lost_service(finding) { 120 } else { 0 };
+            assert_eq!(stored.recovery_wait(), Duration::from_secs(seconds));
+        }
+    }
 }
