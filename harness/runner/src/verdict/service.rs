@@ -7,6 +7,7 @@ use splitbrain_reports::assessment::{Finding, Gap, Limit, RuleOutcome};
 
 use crate::config::test_file::Test;
 use crate::load::service::{Cause, Pending};
+use crate::output;
 
 /// The name of its gaps and limits.
 pub(super) const NAME: &str = "service-resumed";
@@ -119,7 +120,7 @@ impl Unserved {
                 );
                 (finding.operation, finding.evidence) = (Some(first.operation.name.to_owned()), others);
                 finding.last_served_ns = first.last_served_ns;
-                finding.message = Some(crate::output::normalized(&first.last_failure.error));
+                finding.message = Some(message(test, &first.last_failure.error));
                 if let Err(unknown) = &self.overload {
                     finding.mark_unconfirmed(unknown);
                 }
@@ -175,6 +176,13 @@ impl Unserved {
     }
 }
 
+/// An error in the form that identifies a finding. It may name directories that differ between the runs of one bug.
+fn message(test: &Test, error: &str) -> String {
+    let system = test.spec().map(|spec| spec.folder.clone());
+    let directories = Vec::from_iter(test.store.canonicalize().ok().into_iter().chain(system));
+    output::normalized(&output::without_path_delimiters(error, &directories))
+}
+
 /// The operations of each node, in the order of the nodes.
 fn group_by<'a>(
     pending: impl IntoIterator<Item = &'a Pending>,
@@ -217,9 +225,13 @@ mod tests {
     }
 
     fn outcome(change: impl FnOnce(&mut Unserved)) -> RuleOutcome {
+        outcome_of(&test(), change)
+    }
+
+    fn outcome_of(test: &Test, change: impl FnOnce(&mut Unserved)) -> RuleOutcome {
         let violate =
             |reason: &str| findings::of_claim(&SERVICE.broken("raft", reason.to_owned(), Vec::new()));
-        unserved(change).outcome(&test(), violate)
+        unserved(change).outcome(test, violate)
     }
 
     fn unserved(change: impl FnOnce(&mut Unserved)) -> Unserved {
@@ -327,5 +339,20 @@ mod tests {
             ]
         );
         assert_eq!(unserved(|_| {}).limits(&test()), []);
+    }
+
+    #[test]
+    fn a_space_in_the_directory_of_a_run_does_not_change_the_message() {
+        let (store, mut test) = (
+            tempfile::Builder::new().prefix("a job").tempdir().unwrap(),
+            test(),
+        );
+        test.store = store.path().canonicalize().unwrap();
+        let error = format!("cannot open {}/a/nodes/n2/data/wal", test.store.display());
+        let RuleOutcome::Violated(finding) = outcome_of(&test, |it| it.pending[0].last_failure.error = error)
+        else {
+            panic!()
+        };
+        assert_eq!(finding.message.as_deref(), Some("cannot open .../wal"));
     }
 }
