@@ -8,6 +8,7 @@ use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, FileOp, ScheduledFau
 use splitbrain_reports::results::{Condition, FaultRecord};
 
 use super::evidence::{DATA_ON_DISK, condition};
+use super::service::see_node_logs;
 use crate::cluster::container::{self, layer};
 use crate::cluster::reach::Reach;
 use crate::config::test_file::Test;
@@ -72,7 +73,7 @@ pub(crate) fn conditions(
     let faults: Vec<Injected<'_>> = faults.iter().filter_map(injected).collect();
     let all = Node::range(test.all_nodes().len() as u16);
     let conditions = [
-        running(&faults, &all, reach),
+        running(test, &faults, &all, reach),
         client_links(&faults, reach),
         disks(test, &faults, reach, files),
         possibly_elsewhere(test, &faults, reach, files),
@@ -83,7 +84,7 @@ pub(crate) fn conditions(
         .collect()
 }
 
-fn running(faults: &[Injected<'_>], all: &[Node], reach: &Reach) -> Condition {
+fn running(test: &Test, faults: &[Injected<'_>], all: &[Node], reach: &Reach) -> Condition {
     let first_ns = faults
         .iter()
         .map(|fault| fault.start_ns)
@@ -110,7 +111,10 @@ fn running(faults: &[Injected<'_>], all: &[Node], reach: &Reach) -> Condition {
         }));
     }
     condition("targets-running", "", &problems, || {
-        "if such a node is meant to exit, exempt it from faults; otherwise see its logs in the run's nodes/ directory".to_owned()
+        format!(
+            "if such a node is meant to exit, exempt it from faults; otherwise {}",
+            see_node_logs(test)
+        )
     })
 }
 

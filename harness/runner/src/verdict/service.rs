@@ -109,7 +109,7 @@ impl Unserved {
             .filter(|it| is_lost(it, self.now_ns, self.recovery_time));
         match (lost.clone().min_by_key(|it| it.node), &self.exemption) {
             _ if sentences.is_empty() => RuleOutcome::Held,
-            (_, Some(exemption)) => gap(exemption, "see the logs in the run's nodes/ directory"),
+            (_, Some(exemption)) => gap(exemption, see_node_logs(test)),
             (None, _) => gap("too few requests failed to report a finding", "raise --rate"),
             _ if self.is_host_busy() => gap("the host may be overloaded", "stop other programs"),
             (Some(first), None) => {
@@ -173,6 +173,14 @@ impl Unserved {
             ),
         ];
         limits.into_iter().flatten().collect()
+    }
+}
+
+/// Where to find the logs of the nodes. A run does not store those of an existing cluster.
+pub(super) fn see_node_logs(test: &Test) -> &'static str {
+    match test.is_external() {
+        true => "see the servers' own logs",
+        false => "see the logs in the run's nodes/ directory",
     }
 }
 
@@ -354,5 +362,21 @@ mod tests {
             panic!()
         };
         assert_eq!(finding.message.as_deref(), Some("cannot open .../wal"));
+    }
+
+    #[test]
+    fn an_existing_cluster_has_no_logs_in_the_run_directory() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("existing.toml");
+        let text = "name = 'existing'\naddresses = ['127.0.0.1:7000']\nleader = false\nversions = 'none'\n\
+                    client.driver = 'json-lines'";
+        std::fs::write(&file, text).unwrap();
+        let line = format!(
+            "splitbrain run --system {} --nemesis none --allow-external",
+            file.display()
+        );
+        let existing = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        assert_eq!(see_node_logs(&existing), "see the servers' own logs");
+        assert!(see_node_logs(&test()).contains("nodes/"));
     }
 }
