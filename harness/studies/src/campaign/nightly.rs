@@ -121,7 +121,7 @@ impl Nightly {
                 // The next run reports its findings, because nobody has seen them.
                 Event::Abandoned.store(latest)?;
                 self.merge(latest)?;
-            } else if !is_merged(latest) {
+            } else if !is_merged(latest) && !self.has_results_of(latest)? {
                 output::note(&format!(
                     "warning: the run {} was not finished, and is not in the database; see its results with `splitbrain campaign status {}`",
                     plan.header.night,
@@ -143,6 +143,18 @@ impl Nightly {
         Nights::create(&self.database())?.merge(std::slice::from_ref(run))?;
         let marker = run.path().join(MERGED);
         fs::write(&marker, "").map_err(|error| Failure::not_writable(&marker, &error))
+    }
+
+    /// Whether the database has all results of a run. `campaign merge` adds them without marking the run's directory.
+    fn has_results_of(&self, run: &CampaignFolder) -> Result<bool> {
+        let (database, night) = (Nights::create(&self.database())?, Night::of_folder(run)?);
+        let header = &night.plan.header;
+        if !database.is_directory_of(&header.campaign, &header.night, run.path())? {
+            return Ok(false);
+        }
+        let merged = database.night(&header.campaign, &header.night)?;
+        let mut pairs = night.records.iter().zip(&merged.records);
+        Ok(pairs.all(|(own, merged)| own.is_none() || merged.is_some()))
     }
 
     /// Applies [`expiry::expire`], and also removes the evidence of old runs that were interrupted without a finding, which
@@ -234,7 +246,10 @@ fn is_recent(run: &CampaignFolder) -> bool {
 mod tests {
     use std::time::SystemTime;
 
+    use splitbrain_reports::results::RunVerdict;
+
     use super::*;
+    use crate::campaign::synthetic;
 
     fn file(name: &str) -> CampaignFile {
         CampaignFile::parse(&format!(
@@ -319,5 +334,24 @@ mod tests {
         let (_directory, nightly, _) = with_earlier_run(24);
         let failure = nightly.tonight(&file("y"), false).unwrap_err().to_string();
         assert!(failure.contains("holds the campaign x, not y"), "{failure}");
+    }
+
+    #[test]
+    fn a_run_that_another_command_merged_is_in_the_database() {
+        let (_directory, nightly, run) = with_earlier_run(24);
+        let merge = || {
+            Nights::create(&nightly.database())
+                .unwrap()
+                .merge(std::slice::from_ref(&run))
+                .unwrap();
+        };
+        assert!(!nightly.has_results_of(&run).unwrap());
+        merge();
+        let plan = Plan::read(&run.plan_file()).unwrap();
+        let record = synthetic::record(&plan, &plan.units[0], RunVerdict::Pass, "");
+        run.keep(&plan.units[0], &record).unwrap();
+        assert!(!nightly.has_results_of(&run).unwrap());
+        merge();
+        assert!(nightly.has_results_of(&run).unwrap());
     }
 }
