@@ -121,6 +121,7 @@ impl<'a, 'b> Campaign<'a, 'b> {
         let queue: VecDeque<usize> = places.iter().copied().filter(is_left).collect();
         let mut estimate = Estimate::default();
         let mut spent = tracker.time_of_replays(options.partition)?;
+        spent += time_of_interrupted(&Event::all(folder)?, plan, options.partition);
         for place in &places {
             // What is run again has its time once more.
             if let Some(record) = records[*place].as_ref().filter(|_| !is_left(place))
@@ -300,6 +301,14 @@ impl<'a, 'b> Campaign<'a, 'b> {
         };
         let is_unfinished_hunt =
             keeps_going(unit) && (child.was_interrupted || results.as_ref().is_some_and(|it| it.interrupted));
+        if is_unfinished_hunt || unit.is_search && was_cut_short {
+            let event = Event::Interrupted {
+                unit: unit.id.clone(),
+                started: ended.started.clone(),
+                spent_ms: child.duration.div_f64(self.jobs as f64).as_millis() as u64,
+            };
+            event.store(self.folder)?;
+        }
         if was_cut_short && !is_unfinished_hunt {
             if let Some(results) = &results {
                 // The signal may have ended the node, but the crash may also be real.
@@ -410,6 +419,19 @@ impl<'a, 'b> Campaign<'a, 'b> {
     }
 }
 
+/// The part of a shard's budget that its interrupted hunts have used.
+fn time_of_interrupted(events: &[Event], plan: &Plan, partition: Partition) -> Duration {
+    let is_in_shard = |id: &String| {
+        let place = plan.units.iter().position(|unit| unit.id == *id);
+        place.is_some_and(|place| partition.has(place))
+    };
+    let spent_ms = events.iter().map(|event| match event {
+        Event::Interrupted { unit, spent_ms, .. } if is_in_shard(unit) => *spent_ms,
+        _ => 0,
+    });
+    Duration::from_millis(spent_ms.sum())
+}
+
 /// Whether a unit is a hunt that continues past its findings. A known bug must not end the search for new ones.
 fn keeps_going(unit: &Unit) -> bool {
     unit.is_search && unit.mutant.is_none()
@@ -444,6 +466,7 @@ fn is_shutdown(results: &RunResults) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::campaign::synthetic;
     use crate::verdict::decision::INTERRUPTED;
 
     #[test]
@@ -465,5 +488,19 @@ mod tests {
             };
             assert_eq!(may_be_adopted(&results), expected, "{verdict:?} {reason}");
         }
+    }
+
+    #[test]
+    fn each_interrupted_hunt_counts_against_the_budget_of_its_shard() {
+        let plan = synthetic::plan("2026-01-31", 2);
+        let events =
+            [(0, 1_000), (0, 2_000), (1, 4_000)].map(|(place, spent_ms): (usize, u64)| Event::Interrupted {
+                unit: plan.units[place].id.clone(),
+                started: String::new(),
+                spent_ms,
+            });
+        let seconds = |partition| time_of_interrupted(&events, &plan, partition).as_secs();
+        assert_eq!(seconds(Partition::WHOLE), 7);
+        assert_eq!(seconds("slice:1/2".parse().unwrap()), 3);
     }
 }

@@ -41,6 +41,14 @@ pub(crate) enum Event {
     },
     /// The unit with this ID was repeated without the faults of its bugs.
     Unmasked(String),
+    /// A signal ended a hunt, which has no record. Its time counts against the budget.
+    Interrupted {
+        unit: String,
+        /// Distinguishes attempts of the same duration.
+        started: String,
+        /// Its duration, divided by the number of parallel runs.
+        spent_ms: u64,
+    },
     /// The units with these IDs did not fit into the budget.
     OverBudget(Vec<String>),
 }
