@@ -133,18 +133,24 @@ pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
     struct Observed {
         #[serde(default)]
         assessment: Assessment,
+        #[serde(default)]
+        interrupted: bool,
     }
     let record: hunt::Record = parse_json(&output.stdout)?;
-    let Observed { assessment } = parse_json(&output.stdout)?;
+    let Observed {
+        assessment,
+        interrupted,
+    } = parse_json(&output.stdout)?;
     let signals = [Exit::Interrupted, Exit::Terminated].map(|exit| Some(i32::from(exit.code())));
-    let was_cut_short = signals.contains(&output.status.code());
+    // The exit code of a finding takes precedence over that of a signal.
+    let was_cut_short = interrupted || signals.contains(&output.status.code());
     let found = record
         .found
         .as_ref()
         .and_then(|found| results_in(found.run.as_deref()?));
     if let Some(mut results) = found {
-        // A hunt interrupts its last runs itself when its budget ends.
-        results.interrupted &= was_cut_short;
+        // A hunt interrupts its last runs itself when its budget ends. Only that of a mutant is complete with a finding.
+        results.interrupted = was_cut_short && (results.interrupted || unit.mutant.is_none());
         // Every finding of a hunt names its run.
         results.assessment.absorb(&assessment, Path::new(""));
         let errors = record
@@ -282,5 +288,20 @@ mod tests {
         assert_eq!(verdict(0, false, 3), RunVerdict::Unknown);
         assert_eq!(verdict(3, false, 143), RunVerdict::Unknown);
         assert_eq!(verdict(3, true, 0), RunVerdict::HarnessError);
+    }
+
+    #[test]
+    fn a_hunt_with_the_exit_code_of_a_finding_may_have_been_interrupted() {
+        let plan = plan("systems = [\"raft\"]", "2026-01-31").unwrap();
+        for interrupted in [false, true] {
+            let mut json = serde_json::to_value(hunt::Record::default()).unwrap();
+            json["interrupted"] = interrupted.into();
+            let output = Output {
+                status: ExitStatus::from_raw(1 << 8),
+                stdout: json.to_string().into_bytes(),
+                stderr: Vec::new(),
+            };
+            assert_eq!(results(&plan.units[2], &output).unwrap().interrupted, interrupted);
+        }
     }
 }

@@ -27,6 +27,8 @@ struct Saved<'a> {
     build: Option<Build>,
     /// What all runs observed. `findings` was released for `--keep-going`.
     assessment: &'a Assessment,
+    /// Whether a signal ended the hunt. The exit code of a finding hides that.
+    interrupted: bool,
     top_speed: u32,
     strategies: &'a effort::Effort,
     combinations: report::Covered,
@@ -94,12 +96,14 @@ fn publish(
     record: &Record,
     assessment: &Assessment,
     build: Option<Build>,
+    interrupted: bool,
 ) -> Result<()> {
     let (directory, grid) = (search.directory(), search.grid());
     let saved = Saved {
         record,
         build,
         assessment,
+        interrupted,
         combinations: report::Covered::new(&grid),
         top_speed: search.top_speed,
         strategies: &search.effort,
@@ -162,7 +166,8 @@ pub(super) fn finish(
 ) -> Result<Exit> {
     let record = search.record(subject);
     let assessment = search.assessment(&record);
-    publish(options, &search, &record, &assessment, build)?;
+    let interrupted = matches!(stop, Stop::Signal(_));
+    publish(options, &search, &record, &assessment, build, interrupted)?;
     match stop {
         Stop::Signal(_) => output::note("interrupted before the budget was used up"),
         Stop::NoStart if record.runs == 0 => {
