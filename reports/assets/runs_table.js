@@ -2,7 +2,7 @@
 /** The runs of all nights, filtered and sorted, a page at a time. */
 class RunsTable {
   static PAGE = 50;
-  static STATES = [['pass', '✓', 'pass'], ['not-run', '–', 'not run'], ['unknown', '?', 'unknown'], ['harness-error', '⊘', 'harness error'], ['violation', '✗', 'violation']];
+  static STATES = [['pass', '✓', 'pass'], ['not-run', '–', 'not run'], ['unknown', '?', 'unknown'], ['harness-error', '⊘', 'error'], ['violation', '✗', 'violation']];
 
   constructor(data) {
     this.units = data.units;

@@ -154,7 +154,7 @@ pub(super) fn look(state: State) -> Look {
         State::Pass => ("pass", "✓", "pass"),
         State::NotRun => ("not-run", "–", "not run"),
         State::Unknown => ("unknown", "?", "unknown"),
-        State::HarnessError => ("harness-error", "⊘", "harness error"),
+        State::HarnessError => ("harness-error", "⊘", "error"),
         State::Violation => ("violation", "✗", "violation"),
     };
     Look { class, glyph, text }

@@ -12,6 +12,7 @@ use crate::assets;
 use crate::format::{count, duration_ms, plural, quantity};
 use crate::page::{Badge, Fact, PlotView, error_badge, href, json_for_script, verdict_badge};
 use crate::plots;
+use crate::results::RunVerdict;
 
 /// More nights than this have no place side by side; the oldest are left out.
 pub const NIGHTS_MAX: usize = 60;
@@ -125,7 +126,14 @@ fn verdicts(campaign: &Campaign) -> Vec<NightVerdict<'_>> {
         .map(|(night, (verdict, year))| NightVerdict {
             name: &night.name,
             short: &night.name[year..],
-            badge: verdict_badge(verdict),
+            badge: match verdict {
+                // A crash has this verdict too.
+                RunVerdict::HarnessError => Badge {
+                    text: "Error",
+                    ..verdict_badge(verdict)
+                },
+                _ => verdict_badge(verdict),
+            },
         })
         .collect()
 }
@@ -158,7 +166,7 @@ fn facts(campaign: &Campaign, tonight: Option<&NightFigures>) -> Vec<Fact> {
             "Passed",
             count(tonight.clean.of(State::Pass)),
             format!(
-                "{} unknown · {} harness errors; mutants are excluded",
+                "{} unknown · {} errors; mutants are excluded",
                 count(tonight.clean.of(State::Unknown)),
                 count(tonight.clean.of(State::HarnessError))
             ),

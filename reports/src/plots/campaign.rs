@@ -87,7 +87,7 @@ fn trouble(nights: &[NightFigures]) -> Plot {
             values: each(nights, |night| night.all().of(State::Unknown)),
         },
         Line {
-            text: "harness errors",
+            text: "errors",
             shape: Shape::Ring,
             colour: theme::FAIL,
             values: each(nights, |night| night.all().of(State::HarnessError)),

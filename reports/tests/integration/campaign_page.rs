@@ -316,3 +316,16 @@ fn in_a_browser_the_heads_of_tables_on_paper_are_no_buttons() {
     browser.wait(are_text);
     assert!(browser.complaints.is_empty(), "{:?}", browser.complaints);
 }
+
+#[test]
+fn an_error_is_not_attributed_to_the_harness() {
+    let mut campaign = sample_campaign::campaign(1, 40);
+    campaign.nights[0].verdict = RunVerdict::HarnessError;
+    for unit in &mut campaign.nights[0].units {
+        unit.state = State::HarnessError;
+    }
+    let html = campaign_page(&campaign).to_lowercase();
+    let (_, tables) = html.split_once("</header>").unwrap();
+    let (tables, _) = tables.split_once("id=\"campaign-data\"").unwrap();
+    assert!(!tables.contains("harness error"));
+}

@@ -53,7 +53,9 @@ impl Progress {
         let badge = match (&unit.mutant, record.verdict) {
             (Some(_), RunVerdict::Violation) => "✓ caught".to_owned(),
             (Some(_), RunVerdict::Pass) => "– not caught".to_owned(),
-            (_, verdict) => output::run_badge(verdict),
+            (_, verdict) => record
+                .system_error()
+                .map_or_else(|| output::run_badge(verdict), output::error_badge),
         };
         let line = format!("[{}/{}] {badge} {}, {time}", self.done, self.units, title(unit));
         self.status.print(&line);

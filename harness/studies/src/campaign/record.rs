@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::assessment::FindingKind;
-use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict, SystemError};
 
 use super::plan::{Plan, Unit, sha256};
 use super::signature::{self, Signature};
@@ -159,6 +159,13 @@ impl Record {
     /// The signatures of its findings.
     pub(crate) fn failures(&self) -> impl Iterator<Item = &Signature> {
         self.signatures.iter().filter(|signature| !signature.is_warning())
+    }
+
+    /// What the system did, if a confirmed finding caused the verdict of an error.
+    pub(super) fn system_error(&self) -> Option<SystemError> {
+        let mut confirmed = self.failures().filter(|it| !it.is_unconfirmed());
+        let error = confirmed.find_map(Signature::system_error);
+        error.filter(|_| self.verdict == RunVerdict::HarnessError)
     }
 
     /// Adds the result of another machine for the same unit. The worse verdict counts, and every signature remains.

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_reports::assessment::{Finding, FindingKind};
-use splitbrain_reports::results::{ClaimVerdict, RunResults};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, SystemError};
 
 use super::plan::sha256;
 use crate::blame::is_of_updates;
@@ -92,10 +92,18 @@ impl Signature {
 
     /// Whether it stands for a crash or a corrupt response, which any run could show.
     pub(crate) fn is_system_error(&self) -> bool {
-        let errors = [Finding::crash("", None, ""), Finding::corrupt_response("")];
-        errors
-            .iter()
-            .any(|it| (&it.subject, &it.rule) == (&self.read_mode, &self.model))
+        self.system_error().is_some()
+    }
+
+    pub(super) fn system_error(&self) -> Option<SystemError> {
+        let errors = [
+            (Finding::crash("", None, ""), SystemError::Crash),
+            (Finding::corrupt_response(""), SystemError::MalformedResponse),
+        ];
+        let found = errors
+            .into_iter()
+            .find(|(it, _)| (&it.subject, &it.rule) == (&self.read_mode, &self.model));
+        found.map(|(_, error)| error)
     }
 
     /// Whether the cluster as a whole is at fault, and no read mode.

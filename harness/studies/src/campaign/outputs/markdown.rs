@@ -136,7 +136,9 @@ fn tables(report: &Report) -> Vec<(&'static str, &'static str, Rows)> {
         format!(
             "| {} | {} | {} |",
             cell(&title(unit)),
-            verdict_name(record.verdict),
+            record
+                .system_error()
+                .map_or(verdict_name(record.verdict), |it| it.label()),
             cell(&record.reason)
         )
     };
@@ -164,7 +166,7 @@ fn tables(report: &Report) -> Vec<(&'static str, &'static str, Rows)> {
         ),
         (
             "Runs",
-            "| system | units | pass | violation | unknown | harness error | not run |\n|---|--:|--:|--:|--:|--:|--:|",
+            "| system | units | pass | violation | unknown | error | not run |\n|---|--:|--:|--:|--:|--:|--:|",
             tallies(night),
         ),
         (

@@ -48,7 +48,7 @@ pub(super) fn reason(report: &Report) -> String {
     if let Some((_, first)) = errors.next() {
         let runs = plural(errors.count() as u64 + 1, "run");
         said.push(format!(
-            "{runs} of a clean system ended with a harness error: {}.",
+            "{runs} of a clean system ended with an error: {}.",
             short(&first.reason)
         ));
     }

@@ -180,3 +180,16 @@ fn the_spread_of_a_bug_in_an_abandoned_night_is_news_on_the_next() {
             .expect(&[State::Open], exit);
     }
 }
+
+#[test]
+fn a_run_with_a_confirmed_crash_is_listed_as_a_crash() {
+    let plan = synthetic::plan("2026-01-31", 2);
+    let mut crash = Finding::crash("n1", None, "n1 exited");
+    let record = synthetic::record_of(&plan, &samples::run(std::slice::from_ref(&crash)));
+    crash.mark_unconfirmed("the disk was full");
+    let unconfirmed = synthetic::record_of(&plan, &samples::run(&[crash]));
+    assert_eq!(unconfirmed.system_error(), None);
+    let records = vec![Some(record), None];
+    let report = Report::from(Findings::of_night(Night { plan, records }, None));
+    assert!(report.markdown(10_000).contains("| node crashed |"));
+}
