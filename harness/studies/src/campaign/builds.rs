@@ -77,6 +77,13 @@ impl Target {
         suffix_of(&self.key())
     }
 
+    /// Its system with the release, if it has one, and its options.
+    pub(super) fn name(&self, product: &str) -> String {
+        let mut systems = self.0.iter().filter_map(|word| word.strip_prefix("--system="));
+        let release = systems.find(|it| it.split_once('@').is_some_and(|(name, _)| name == product));
+        format!("{}{}", release.unwrap_or(product), self.suffix())
+    }
+
     pub(super) fn is_upgrade(&self) -> bool {
         self.0.iter().any(|word| word.starts_with("--upgrade-to="))
     }
@@ -198,6 +205,17 @@ impl Builds {
             .get(key)
             .map(|(_, build)| build.clone())
             .unwrap_or_default()
+    }
+
+    /// The names of the targets of a system that have this build.
+    pub(super) fn targets_with(&self, system: &str, build: &Build) -> Vec<String> {
+        let targets = self
+            .targets
+            .iter()
+            .filter(|(_, it)| it.0 == system && it.1 == *build);
+        targets
+            .map(|(key, _)| format!("{system}{}", suffix_of(key)))
+            .collect()
     }
 
     /// Each system with its build.

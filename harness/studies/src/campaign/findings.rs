@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use splitbrain_reports::results::RunVerdict;
 
+use super::builds::Target;
 use super::night::{Night, Subject, Tally};
 use super::plan::Unit;
 use super::record::Record;
@@ -59,6 +60,7 @@ struct Told<'a> {
 struct ToldUnit<'a> {
     #[serde(flatten)]
     unit: &'a Unit,
+    target: String,
     /// `not-run` where there is no result.
     verdict: &'static str,
     result: Option<&'a Record>,
@@ -136,6 +138,7 @@ impl Findings {
         let header = &self.night.plan.header;
         let units = self.night.units().map(|(unit, result)| ToldUnit {
             unit,
+            target: Target::of(unit).name(unit.product()),
             verdict: result.map_or("not-run", |record| verdict_name(record.verdict)),
             result,
         });

@@ -18,6 +18,7 @@ use super::nights::Nights;
 use super::partition::Partition;
 use super::report::{Report, Selection};
 use super::sightings::{SeenShape, Sighting, State, sightings};
+use super::tracker::TargetNames;
 use crate::config;
 use crate::failure::{Failure, Result};
 use crate::rerun::quoted;
@@ -279,13 +280,14 @@ impl Told<'_> {
         let header = &self.report.findings.night.plan.header;
 
         let hidden = self.nights.len().saturating_sub(shown::NIGHTS_MAX);
+        let names = TargetNames::of_plans(&Vec::from_iter(self.nights.iter().map(|night| &night.plan)));
         let night = |(at, night): (usize, &Night)| match at < hidden {
             true => shown::Night {
                 name: night.plan.header.night.clone(),
                 verdict: RunVerdict::Unknown,
                 units: Vec::new(),
             },
-            false => units::night(night, self.places),
+            false => units::night(night, &names[at], self.places),
         };
         let mut nights: Vec<shown::Night> = self.nights.iter().enumerate().map(night).collect();
         for (night, of_bugs) in nights.iter_mut().zip(&self.report.bug_verdicts) {

@@ -15,6 +15,7 @@ use crate::campaign::findings::{Findings, verdict_name};
 use crate::campaign::plan::Unit;
 use crate::campaign::record::Record;
 use crate::campaign::report::{self, Entry};
+use crate::campaign::tracker::TargetNames;
 use crate::failure::{Failure, Result};
 use crate::output::printable;
 
@@ -27,14 +28,16 @@ impl report::Report {
         let (findings, night) = (&self.findings, &self.findings.night);
         let header = &night.plan.header;
         let mut report = Report::new(format!("{} {}", header.campaign, header.night));
+        let names = TargetNames::of_plans(&[&night.plan]).remove(0);
         for subject in night.subjects().iter().filter(|subject| !subject.planted) {
             let mut suite = TestSuite::new(subject.name.clone());
             // Seeds and unit IDs change every night, so the runs of a test are numbered instead.
             let mut numbers: BTreeMap<String, u64> = BTreeMap::new();
             for (unit, record) in night.units().filter(|(unit, _)| unit.subject() == subject.name) {
-                let number = numbers.entry(unit.conditions()).or_default();
+                let test = printable(&format!("{}: {}", names.of(unit), unit.conditions()));
+                let number = numbers.entry(test.clone()).or_default();
                 *number += 1;
-                let name = format!("{}: {}, run {number}", unit.subject(), unit.conditions());
+                let name = format!("{test}, run {number}");
                 suite.add_test_case(case(findings, name, unit, record));
             }
             report.add_test_suite(suite);

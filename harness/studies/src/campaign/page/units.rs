@@ -9,6 +9,7 @@ use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 use crate::campaign::night::Night;
 use crate::campaign::plan::Unit;
 use crate::campaign::record::Record;
+use crate::campaign::tracker::TargetNames;
 
 /// Where the runs of each night may be, from the folder of the page.
 pub(super) struct Places {
@@ -67,19 +68,25 @@ impl Places {
 }
 
 /// A night as the page shows it.
-pub(super) fn night(night: &Night, places: &Places) -> shown::Night {
+pub(super) fn night(night: &Night, names: &TargetNames, places: &Places) -> shown::Night {
     let name = &night.plan.header.night;
     shown::Night {
         name: name.clone(),
         verdict: night.verdict(),
         units: night
             .units()
-            .map(|(each, record)| unit(name, each, record, places))
+            .map(|(each, record)| unit(name, each, record, names, places))
             .collect(),
     }
 }
 
-fn unit(night: &str, unit: &Unit, record: Option<&Record>, places: &Places) -> shown::Unit {
+fn unit(
+    night: &str,
+    unit: &Unit,
+    record: Option<&Record>,
+    names: &TargetNames,
+    places: &Places,
+) -> shown::Unit {
     let (command, kept) = match record {
         Some(record) => places.again(night, record),
         None => (unit.command(), Kept::Nothing),
@@ -93,7 +100,7 @@ fn unit(night: &str, unit: &Unit, record: Option<&Record>, places: &Places) -> s
     };
     shown::Unit {
         id: unit.id.clone(),
-        subject: unit.subject(),
+        subject: names.of(unit),
         planted: unit.mutant.is_some(),
         workload: unit.workload.clone(),
         faults: unit.faults(),

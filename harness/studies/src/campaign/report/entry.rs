@@ -20,6 +20,11 @@ pub(crate) struct Entry {
     pub(crate) id: String,
     pub(crate) state: State,
     pub(crate) system: String,
+    /// The targets that have shown it, or their replacements.
+    pub(super) targets: Vec<String>,
+    /// Whether its system has several, so that the text must name them.
+    #[serde(skip)]
+    pub(super) names_targets: bool,
     /// Its symptom.
     pub(crate) title: String,
     /// The other symptoms that count as the same bug.
@@ -86,6 +91,8 @@ impl Entry {
             id: bug.id.clone(),
             state: bug.state,
             system: bug.system.clone(),
+            targets: Vec::new(),
+            names_targets: false,
             title: bug.identity.title(),
             variants: bug.identity.variants.iter().map(ToString::to_string).collect(),
             summary: bug.summary.clone(),
@@ -189,6 +196,9 @@ impl Entry {
             true => format!("First seen on {}. {}", self.first_seen, self.status),
             false => format!("First bad build: {}. {}", self.first_bad_build, self.status),
         };
+        if self.names_targets && !self.targets.is_empty() {
+            text += &format!(" It is tracked on: {}.", self.targets.join("; "));
+        }
         if self.is_open() && !self.variants.is_empty() {
             text += &format!(" It also shows as: {}.", self.variants.join("; "));
         }

@@ -189,6 +189,8 @@ impl Report {
         }
         let entry = |bug: &Bug| {
             let mut entry = Entry::new(bug, night, baseline, directories);
+            entry.targets = ledger.targets_of(bug);
+            entry.names_targets = ledger.has_several_targets(&bug.system);
             entry.is_undecided = is_undecided(bug, &self.findings.night, events);
             entry
         };
@@ -292,6 +294,7 @@ impl Report {
         #[derive(Serialize)]
         struct SystemBuild<'a> {
             system: &'a str,
+            targets: Vec<String>,
             #[serde(flatten)]
             build: &'a Build,
         }
@@ -307,7 +310,11 @@ impl Report {
         let all = All {
             results: self.findings.data(self.verdict(), self.doubts()),
             builds: builds
-                .map(|(system, build)| SystemBuild { system, build })
+                .map(|(system, build)| SystemBuild {
+                    system,
+                    targets: self.builds.targets_with(system, build),
+                    build,
+                })
                 .collect(),
             bugs: &self.bugs,
             notes: &self.notes,

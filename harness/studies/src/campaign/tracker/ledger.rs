@@ -110,6 +110,16 @@ impl Ledger {
         }
     }
 
+    /// The names of the targets that have shown a bug, or of their replacements.
+    pub(crate) fn targets_of(&self, bug: &Bug) -> Vec<String> {
+        self.targets.names(&bug.targets)
+    }
+
+    /// Whether the latest plan has several targets of a system.
+    pub(crate) fn has_several_targets(&self, system: &str) -> bool {
+        self.targets.of_system(system, &Builds::default()).len() > 1
+    }
+
     /// Nobody has seen the unconfirmed findings of an abandoned run, so the next one reports them too.
     fn add_unconfirmed(&mut self, night: &Night, events: &[Event]) {
         if self.abandoned.is_none() {

@@ -20,4 +20,5 @@ mod unmasking;
 pub(super) use bug::{Bug, State, StoredRun};
 pub(super) use event::Event;
 pub(super) use ledger::Ledger;
+pub(super) use targets::TargetNames;
 pub(super) use tonight::{BUILD_CHANGED, Tonight};

@@ -1,12 +1,12 @@
 //! Follows the targets of each system across nightly runs, although their paths and releases change.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::build::Build;
 
 use crate::campaign::builds::{Builds, Target};
-use crate::campaign::plan::Plan;
+use crate::campaign::plan::{Plan, Unit};
 
 /// Identifies a target, and those that replace it in later plans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -103,6 +103,12 @@ impl Targets {
         &self.known[id.0].target
     }
 
+    /// The current names of these targets.
+    pub(super) fn names(&self, ids: &BTreeSet<TargetId>) -> Vec<String> {
+        let known = ids.iter().filter_map(|id| self.known.get(id.0));
+        known.map(|it| it.target.name(&it.system)).collect()
+    }
+
     /// The build of a target before its current one.
     pub(super) fn previous_build(&self, id: TargetId) -> Option<&Build> {
         self.known.get(id.0)?.builds.iter().rev().nth(1)
@@ -135,6 +141,60 @@ impl Targets {
         let is_affected =
             |id: &TargetId| shown.contains(id) || removed.iter().any(|it| it.is_like(&self.known[id.0]));
         self.planned.iter().copied().filter(is_affected).collect()
+    }
+}
+
+/// The names under which reports group the units of one plan.
+#[derive(Debug)]
+pub(crate) struct TargetNames {
+    /// By the key of a target.
+    suffixes: BTreeMap<String, String>,
+}
+
+impl TargetNames {
+    /// The names for each of these plans, oldest first. Options are named only if a system has had several targets at once,
+    /// and are those of the latest replacement, so that a changed path does not begin another row.
+    pub(crate) fn of_plans(plans: &[&Plan]) -> Vec<Self> {
+        let (mut targets, mut ambiguous) = (Targets::default(), BTreeSet::new());
+        let mut planned: Vec<Vec<(String, TargetId)>> = Vec::new();
+        for plan in plans {
+            targets.add(plan, &Builds::default());
+            let ids = targets.planned.iter();
+            planned.push(ids.map(|id| (targets.target(*id).key(), *id)).collect());
+            let mut first: BTreeMap<&str, Target> = BTreeMap::new();
+            // Hunts have no options, and their conditions distinguish them.
+            for unit in plan
+                .units
+                .iter()
+                .filter(|it| it.mutant.is_none() && !it.is_search)
+            {
+                let target = Target::of(unit);
+                if *first
+                    .entry(unit.system.as_str())
+                    .or_insert_with(|| target.clone())
+                    != target
+                {
+                    ambiguous.insert(unit.product().to_owned());
+                }
+            }
+        }
+        let suffix = |(key, id): (String, TargetId)| {
+            let known = &targets.known[id.0];
+            ambiguous
+                .contains(&known.system)
+                .then(|| (key, known.target.suffix()))
+        };
+        let names = planned.into_iter().map(|ids| Self {
+            suffixes: ids.into_iter().filter_map(suffix).collect(),
+        });
+        names.collect()
+    }
+
+    /// The system or mutant of a unit, with the options of its target if they are needed.
+    pub(crate) fn of(&self, unit: &Unit) -> String {
+        let suffix = self.suffixes.get(&Target::of(unit).key());
+        let suffix = suffix.filter(|_| unit.mutant.is_none());
+        format!("{}{}", unit.subject(), suffix.map_or("", String::as_str))
     }
 }
 

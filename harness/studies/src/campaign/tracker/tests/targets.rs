@@ -1,6 +1,7 @@
 //! Systems with several targets.
 
 use super::*;
+use crate::campaign::tracker::TargetNames;
 
 #[test]
 fn the_symptom_of_a_known_bug_under_untested_settings_is_another_bug() {
@@ -166,4 +167,32 @@ fn a_changed_setting_inherits_neither_a_bug_nor_its_build() {
         .on_targets(&[("durable", "a"), ("safe", "a")])
         .replay(Replay::Clean);
     story.expect(&[State::Fixed], Exit::Pass);
+}
+
+#[test]
+fn junit_and_json_name_the_targets() {
+    let report = with_two_targets(&[1]).report("");
+    let (dev, xml) = ("raft (server=/1/dev)", report.junit().unwrap());
+    assert!(
+        xml.contains(&format!("name=\"{dev}: ")) && !xml.contains("run 2\""),
+        "{xml}"
+    );
+    assert!(xml.contains(&format!("tracked on: {dev}.")), "{xml}");
+    let json: serde_json::Value = serde_json::from_str(&report.json()).unwrap();
+    assert_eq!(json["builds"][0]["targets"], json!([dev]));
+    assert_eq!(json["bugs"][0]["targets"], json!([dev]));
+    assert_eq!(json["units"][1]["target"], dev);
+}
+
+#[test]
+fn the_dashboard_names_a_target_after_its_replacement_unless_it_is_the_only_one() {
+    let oldest = |story: &Story| {
+        let plans = Vec::from_iter(story.nights.iter().map(|(night, _)| &night.plan));
+        let names = TargetNames::of_plans(&plans).remove(0);
+        Vec::from_iter(plans[0].units.iter().map(|unit| names.of(unit)))
+    };
+    assert_eq!(oldest(Story::default().on_targets(&[("/1/lts", "l1")])), ["raft"]);
+    let mut story = with_two_targets(&[0]);
+    story.on_targets(&[("/1/lts", "l1"), ("/2/dev", "d2")]);
+    assert_eq!(oldest(&story), ["raft (server=/1/lts)", "raft (server=/2/dev)"]);
 }
