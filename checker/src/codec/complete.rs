@@ -18,8 +18,9 @@ const FIX_UNKNOWN: &str = "a read may have returned what it wrote, so invoke it 
 /// Matching reordered steps takes quadratic time.
 const REORDERED_MAX: usize = 1000;
 
-/// Settles every call, and checks what only the whole history shows. An error includes the index of its event.
-pub(super) fn settle_all(calls: &mut [Call]) -> Result<(), (u64, CallError)> {
+/// Settles every call, and checks what only the whole history shows. Returns whether the value of an indeterminate update
+/// remains unknown. An error includes the index of its event.
+pub(super) fn settle_all(calls: &mut [Call]) -> Result<bool, (u64, CallError)> {
     let is_set_read = |call: &Call| {
         matches!(&*call.f, "read" | "read-all") && result(call).is_some_and(|all| all.elements().is_some())
     };
@@ -59,7 +60,7 @@ pub(super) fn settle_all(calls: &mut [Call]) -> Result<(), (u64, CallError)> {
                 FIX_UNKNOWN,
             ),
         )),
-        None => Ok(()),
+        None => Ok(is_any_filled && unknown.is_some()),
     }
 }
 

@@ -415,7 +415,11 @@ impl Collector {
         if !self.is_verbatim {
             name_transactions(&mut calls.calls);
             versions = keys::split(&mut calls).map_err(misplaced)?;
-            complete::settle_all(&mut calls.calls).map_err(misplaced)?;
+            if complete::settle_all(&mut calls.calls).map_err(misplaced)? {
+                let note = "an indeterminate update without a value is checked as a write of nil, which can hide a \
+                            lost write; invoke it with its value";
+                notes.push(note.to_owned());
+            }
         }
         if !self.is_verbatim && calls.calls.iter().any(complete::has_unchecked_result) {
             notes.push("the results of its updates are not checked; only reads are".to_owned());

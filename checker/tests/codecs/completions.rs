@@ -435,6 +435,10 @@ fn an_update_of_an_unknown_value_is_rejected_if_a_read_may_have_seen_it() {
         "{error}"
     );
     assert!(holds(&calls(&text("nil", "3"), Format::JepsenEdn)));
+    for (asked, has_note) in [("nil", true), ("3", false)] {
+        let notes = read(&text(asked, "nil"), Format::JepsenEdn).unwrap().notes;
+        assert_eq!(notes.concat().contains("write of nil"), has_note, "{notes:?}");
+    }
     // If invocations have their values, it is a write of nil.
     assert!(!holds(&calls(&text("3", "4"), Format::JepsenEdn)));
 }
