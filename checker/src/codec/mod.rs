@@ -390,7 +390,11 @@ impl Collector {
     /// truncated only if no other operation follows it.
     fn unfinished(&mut self, line: u64, rest: &str) -> Result<(), (u64, Problem)> {
         let begins_op = |text: &str| text.trim_start().starts_with(['{', '#']) && count_events(text) > 0;
-        if count_events(rest) > 1 || rest.lines().skip(1).any(begins_op) {
+        // An error map may have a `:type` too, but it names no process or function.
+        let nested = rest.splitn(3, '{').nth(2).unwrap_or_default();
+        let has_op_fields = words(nested).any(|word| matches!(word, "process" | "f"));
+        let events_max = if has_op_fields { 1 } else { 2 };
+        if count_events(rest) > events_max || rest.lines().skip(1).any(begins_op) {
             let why =
                 "the op has an unclosed bracket or quote, and other ops follow it; correct or remove it";
             return Err((line, Problem::Shape(why.to_owned())));
@@ -459,12 +463,13 @@ impl Collector {
 
 /// The number of event types, such as `:type :ok`, in EDN or JSON that cannot be parsed.
 fn count_events(text: &str) -> usize {
-    let words = || {
-        text.split([' ', '\t', '\r', '\n', ',', ':', '"', '{', '}'])
-            .filter(|word| !word.is_empty())
-    };
     let is_type = |pair: &(&str, &str)| matches!(pair, ("type", "invoke" | "ok" | "fail" | "info"));
-    words().zip(words().skip(1)).filter(is_type).count()
+    words(text).zip(words(text).skip(1)).filter(is_type).count()
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split([' ', '\t', '\r', '\n', ',', ':', '"', '{', '}'])
+        .filter(|word| !word.is_empty())
 }
 
 /// Whether a character is white space or a byte order mark.

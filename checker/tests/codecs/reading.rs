@@ -218,6 +218,7 @@ fn an_unclosed_op_does_not_hide_later_ones() {
     for damaged in [
         "{:process 1\n",
         "{:type :invoke :f :wr",
+        "{:process 0 :type :info :f :read :error {:type :fail :code 5",
         "{:type :invoke :error \"a\"b\"}\n",
     ] {
         let error = read(&[first, damaged, later].concat(), Format::JepsenEdn).unwrap_err();
