@@ -411,8 +411,15 @@ fn named(facts: &Facts, steps: Steps, level: Level, pairs: &[Pair]) -> Cycle {
         !is_missed(at) || left.any(|(left, seen)| facts.is_after(left, seen))
     };
     let is_inferred = has(Kind::Inferred) || !(0..steps.len()).all(is_plain);
+    // An inferred step may depend on real time, and only causal visibility is transitive.
+    let is_visible = level.isolation == Isolation::Causal
+        || (level.isolation == Isolation::ReadAtomic && steps.len() == 2);
+    let needed = match is_visible && !is_inferred && order != Order::RealTime {
+        true => level.order.min(Order::Session),
+        false => level.order,
+    };
     let (kind, order) = match is_inferred || !kind.breaks(order, level) {
-        true => (AnomalyKind::against(level.isolation), level.order),
+        true => (AnomalyKind::against(level.isolation), needed),
         false => (kind, order),
     };
     Cycle {

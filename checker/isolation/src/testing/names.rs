@@ -62,3 +62,20 @@ fn every_printed_cycle_is_of_the_named_kind() {
         "{drawn} cycles were drawn, and {undrawn} were not"
     );
 }
+
+#[test]
+fn a_missed_write_is_named_after_real_time_only_if_it_depends_on_it() {
+    let level: Level = "strong-causal".parse().expect("it is a level");
+    for (txns, name) in [
+        ("p1 [[:w :k 4]]\np1 [[:r :k nil]]", "causality-violation-process"),
+        (
+            "p1 0-1 [[:w :k 4]]\np2 2-3 [[:r :k nil]]",
+            "causality-violation-realtime",
+        ),
+    ] {
+        let calls = cases::calls(txns);
+        let report = check_level(&calls, level, &Options::default()).expect("they are transactions");
+        let names = Vec::from_iter(report.anomalies.iter().map(ToString::to_string));
+        assert_eq!(names, [name]);
+    }
+}
