@@ -1,8 +1,9 @@
 //! The formats of Plume, dbcop and Cobra, and the variants of Jepsen's that people write.
 
 use splitbrain_checker::codec::{Content, Format, Imported, read_cobra, read_from};
+use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::linearizable::Options;
-use splitbrain_checker::model::{BuiltIn, RuleVerdict, check_rule};
+use splitbrain_checker::model::{BuiltIn, RuleVerdict, check_rule, check_sessions};
 
 fn read(text: &str) -> Imported {
     read_from(text.as_bytes(), None, "h").unwrap_or_else(|error| panic!("{error}"))
@@ -164,4 +165,31 @@ fn set_full_counts_the_fate_of_each_element() {
     ] {
         assert!(report.counts.contains(&count), "{count:?}: {:?}", report.counts);
     }
+}
+
+#[test]
+fn a_late_stale_read_has_a_short_counterexample() {
+    let op = |process: u8, f: &str, value: u32| {
+        let argument = if f == "read" {
+            "nil".to_owned()
+        } else {
+            value.to_string()
+        };
+        let fields = format!(":process {process} :f :{f} :value");
+        format!("{{:type :invoke {fields} {argument}}}\n{{:type :ok {fields} {value}}}\n")
+    };
+    let writes: String = (1..=100).map(|value| op(0, "write", value)).collect();
+    let read = read(&[writes, op(1, "read", 100), op(1, "read", 1)].concat());
+    let Content::Calls(calls) = &read.content else {
+        panic!("they are calls")
+    };
+    let report = check_sessions(calls, Consistency::Session, &Options::default()).expect("it is a register");
+    let RuleVerdict::Invalid(found) = report.verdict else {
+        panic!("the second read is stale")
+    };
+    assert_eq!(
+        found.counterexample.reason,
+        "no order of the writes satisfies the sessions: process 1's read -> 100 came before its read -> 1; \
+         process 0's write 1 came before its write 100"
+    );
 }

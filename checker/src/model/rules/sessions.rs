@@ -195,7 +195,7 @@ fn check_all(
     match sorted {
         Ok(true) => {}
         Ok(false) => findings.doubt(|| "found neither an order of the writes that keeps each cas after its write, nor a proof that none exists".to_owned()),
-        Err(cycle) => findings.found("session-order-violation", || explain(calls, &did, &events, &cycle)),
+        Err(cycle) => findings.found("session-order-violation", || explain(calls, &did, &events, &shorten(calls, &did, cycle))),
     }
     Ok(findings.report(parts.len()))
 }
@@ -231,6 +231,36 @@ fn dependencies(calls: &[Call], did: &[Did], has: &dyn Fn(Consistency) -> bool) 
         }
     }
     events
+}
+
+/// Begins a cycle at its latest call, and skips the steps between two writes of a process, or two of its reads of a key.
+/// Monotonic writes and reads are transitive.
+fn shorten(calls: &[Call], did: &[Did], mut cycle: Vec<(usize, Edge)>) -> Vec<Edge> {
+    let latest = (0..cycle.len()).max_by_key(|at| cycle[*at].1.later);
+    cycle.rotate_left(latest.unwrap_or(0));
+    // An edge that was moved to the end of a chain of cas belongs to no sequence.
+    let sequence = |(from, edge): (usize, Edge)| {
+        let (one, other) = (did.get(edge.earlier)?, &did[edge.later]);
+        let is_of_writes = one.writes && other.writes && (from, edge.to) == (edge.earlier, edge.later);
+        let is_of_reads = !one.writes && !other.writes && (one.saw, other.saw) == (Some(from), Some(edge.to));
+        (is_of_writes || is_of_reads).then_some((&calls[edge.later].process, is_of_reads.then_some(one.key)))
+    };
+    let last: FxHashMap<_, usize> = (0..cycle.len())
+        .filter_map(|at| Some((sequence(cycle[at])?, at)))
+        .collect();
+    let (mut short, mut at) = (Vec::new(), 0);
+    while let Some(&(from, first)) = cycle.get(at) {
+        let is_later = |end: &usize| first.earlier < cycle[*end].1.later && from != cycle[*end].1.to;
+        let end = sequence((from, first)).map(|it| last[&it]);
+        at = end.filter(is_later).unwrap_or(at);
+        short.push(Edge {
+            earlier: first.earlier,
+            ..cycle[at].1
+        });
+        at += 1;
+    }
+    short.retain(|edge| edge.earlier != usize::MAX);
+    short
 }
 
 fn explain(calls: &[Call], did: &[Did], events: &[Event], cycle: &[Edge]) -> Example {
@@ -441,8 +471,8 @@ impl<'a> Order<'a> {
         spent.map_or(Ok(()), |spent| Err(spent.into()))
     }
 
-    /// Returns whether an order was found that keeps the chains contiguous, or a cycle as the error.
-    fn sort(&self) -> Result<bool, Vec<Edge>> {
+    /// Returns whether an order was found that keeps the chains contiguous, or a cycle as the error: each node with its edge.
+    fn sort(&self) -> Result<bool, Vec<(usize, Edge)>> {
         let mut waiting = vec![0_u32; self.edges.len()];
         self.edges.iter().flatten().for_each(|edge| waiting[edge.to] += 1);
         let mut free: Vec<usize> = (0..waiting.len()).filter(|node| waiting[*node] == 0).collect();
@@ -474,12 +504,7 @@ impl<'a> Order<'a> {
         let on_cycle = std::iter::successors(from[left], back).nth(waiting.len());
         let rest = std::iter::successors(on_cycle.as_ref().and_then(back), back)
             .take_while(|step| Some(step.0) != on_cycle.map(|first| first.0));
-        let mut cycle: Vec<Edge> = on_cycle
-            .into_iter()
-            .chain(rest)
-            .map(|(_, edge)| edge)
-            .filter(|edge| edge.earlier != usize::MAX)
-            .collect();
+        let mut cycle = Vec::from_iter(on_cycle.into_iter().chain(rest));
         cycle.reverse();
         Err(cycle)
     }
