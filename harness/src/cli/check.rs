@@ -334,7 +334,7 @@ impl Checked {
     ) -> Self {
         judged
             .warnings
-            .extend(real_time_warning(format, consistency, judged.verdict));
+            .extend(format_warnings(format, consistency, judged.verdict));
         let assessment = check_assessment::of_history(&judged, consistency);
         let report = FileReport {
             file: file.display().to_string(),
@@ -424,18 +424,27 @@ impl Checked {
     }
 }
 
-/// The warning for a pass of a real-time level, if the format has no times.
-pub(super) fn real_time_warning(format: Format, consistency: &str, verdict: ClaimVerdict) -> Option<String> {
+/// What a pass did not check because of the format of the history.
+pub(super) fn format_warnings(format: Format, consistency: &str, verdict: ClaimVerdict) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if verdict != ClaimVerdict::Valid {
+        return warnings;
+    }
     let is_real_time = consistency == Consistency::Linearizable.name()
         || consistency
             .parse::<Level>()
             .is_ok_and(|level| level.order == Order::RealTime);
-    (verdict == ClaimVerdict::Valid && is_real_time && format.has_only_sessions()).then(|| {
-        format!(
+    if is_real_time && format.has_only_sessions() {
+        warnings.push(format!(
             "the format `{format}` records no real time, so only the order within each session was checked; check a \
              `strong-session-` level instead"
-        )
-    })
+        ));
+    }
+    if format == Format::Cobra {
+        let warning = "only write IDs were checked, not value hashes, so a corrupt value is not detected";
+        warnings.push(warning.to_owned());
+    }
+    warnings
 }
 
 /// What a reason ends with where something is wrong with the file.
@@ -480,5 +489,18 @@ impl CheckArgs {
     /// Where the page goes, if one is asked for.
     pub(super) fn html(&self) -> Option<&Path> {
         self.html.as_deref()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pass_of_cobra_logs_reports_that_values_were_not_checked() {
+        let warnings = |format, verdict| format_warnings(format, WITHOUT_TIMES, verdict).concat();
+        assert!(warnings(Format::Cobra, ClaimVerdict::Valid).contains("value hashes"));
+        assert_eq!(warnings(Format::Cobra, ClaimVerdict::Invalid), "");
+        assert_eq!(warnings(Format::Plume, ClaimVerdict::Valid), "");
     }
 }

@@ -18,7 +18,7 @@ use splitbrain_checker::model::{BuiltIn, expand_drains_unordered};
 use splitbrain_isolation::Level;
 use splitbrain_reports::results::ClaimVerdict;
 
-use super::check::{CheckArgs, caveats, exit, real_time_warning};
+use super::check::{CheckArgs, caveats, exit, format_warnings};
 use super::check_modes::of_mode;
 use super::history_file::{self, history_of, is_same_file, is_stdin};
 use super::witness_levels::LevelWitness;
@@ -262,7 +262,7 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
             Err(refusal) => return Err(refused(refusal.to_string())),
         },
     };
-    if let Some(warning) = real_time_warning(format, consistency, verdict) {
+    for warning in format_warnings(format, consistency, verdict) {
         output::note(&format!("note: {}: {warning}", file.display()));
         warnings.push(warning);
     }
