@@ -27,11 +27,7 @@ pub(crate) fn resolve(
 ) {
     let mut open = report.those(Standing::Undecided);
     open.retain(|level| level.isolation != Isolation::ReadUncommitted);
-    let is_plain = !txns.is_list.contains(&true)
-        && txns.members.is_empty()
-        && txns.versions.of_writes.is_empty()
-        && txns.versions.of_reads.is_empty();
-    if !is_plain || open.is_empty() || observed.ambiguous.is_empty() {
+    if !is_plain(txns) || open.is_empty() || observed.ambiguous.is_empty() {
         return;
     }
     let Some((candidates, is_complete)) = candidates(txns, &observed.ambiguous) else {
@@ -98,6 +94,27 @@ pub(crate) fn resolve(
     report
         .anomalies
         .dedup_by_key(|anomaly| (anomaly.order, anomaly.kind));
+}
+
+/// Assigns to each of these reads a write instead of the initial value, where it can. `None` if they cannot be assigned.
+pub(crate) fn assume_writes(txns: &Txns<'_>, observed: &mut Observed) -> Option<()> {
+    let (candidates, _) = is_plain(txns).then(|| candidates(txns, &observed.ambiguous))??;
+    for (read, writes) in observed.ambiguous.iter().zip(&candidates) {
+        let chosen = writes.iter().copied().find(|write| *write != INITIAL);
+        observed.seen[*read as usize] = chosen.unwrap_or(INITIAL);
+        if let Some(write) = chosen {
+            observed.is_shown[txns.writes[write as usize].txn as usize] = true;
+        }
+    }
+    Some(())
+}
+
+/// Whether the history has only registers without versions.
+fn is_plain(txns: &Txns<'_>) -> bool {
+    !txns.is_list.contains(&true)
+        && txns.members.is_empty()
+        && txns.versions.of_writes.is_empty()
+        && txns.versions.of_reads.is_empty()
 }
 
 fn decide(report: &mut Report, level: Level, standing: Standing) {

@@ -115,3 +115,21 @@ fn writes_with_versions_have_witnesses() {
         }
     });
 }
+
+#[test]
+fn a_history_that_writes_its_initial_values_has_a_witness() {
+    let mut calls = cases::calls("p1 [[:w :k 0]]\np1 [[:r :k 0] [:w :k 6]]\np2 [[:r :k 0]]");
+    calls.initial = Some(Datum::Int(0));
+    let options = Options::default();
+    let level: Level = "strong-session-serializable".parse().expect("it is a level");
+    let report = check_level(&calls, level, &options).expect("they are transactions");
+    let proof = prove(&calls, &report, level, &options).expect("the level holds");
+    assert_eq!(proof.validate(&calls, level, &options), Ok(()));
+    let stale = Proof::Valid {
+        commits: vec![0, 1, 2],
+    };
+    assert!(matches!(
+        stale.validate(&calls, level, &options),
+        Err(Refusal::Wrong(_))
+    ));
+}

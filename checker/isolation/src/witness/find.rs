@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use splitbrain_checker::call::Calls;
 
 use super::Proof;
+use crate::ambiguous::assume_writes;
 use crate::anomaly::Anomaly;
 use crate::counters;
 use crate::decide::Judge;
@@ -55,8 +56,20 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
     };
     match proof.validate_within(calls, level, &limits) {
         Ok(()) => Ok(proof),
-        Err(refusal) => Err(format!("the validator rejected it: {refusal}")),
+        Err(refusal) => (calls.initial.is_some() && matches!(proof, Proof::Valid { .. }))
+            .then(|| by_initial_writes(&txns, level, &limits))
+            .flatten()
+            .filter(|other| other.validate_within(calls, level, &limits).is_ok())
+            .ok_or_else(|| format!("the validator rejected it: {refusal}")),
     }
+}
+
+/// A proof for a history that writes its initial values, in which the reads of these values saw the writes.
+fn by_initial_writes(txns: &Txns<'_>, level: Level, limits: &Limits) -> Option<Proof> {
+    let mut observed = observe(txns);
+    assume_writes(txns, &mut observed)?;
+    let commits = commits(&Facts::of(txns, &observed), level, limits).ok()?;
+    Some(Proof::Valid { commits })
 }
 
 /// A commit order for the level. That of a stronger level also works, and is faster to find and to validate.

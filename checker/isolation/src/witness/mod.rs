@@ -66,8 +66,26 @@ impl Proof {
     }
 
     fn validate_within(&self, calls: &Calls, level: Level, limits: &Limits) -> Result<(), Refusal> {
+        let result = self.validate_record(calls, &Record::of(calls, false, limits)?, level, limits);
+        let is_rejected = matches!((self, &result), (Self::Valid { .. }, Err(Refusal::Wrong(_))));
+        if !is_rejected || calls.initial.is_none() {
+            return result;
+        }
+        // A level holds if it holds for any assignment of writes to the reads. A violation would need all assignments.
+        match self.validate_record(calls, &Record::of(calls, true, limits)?, level, limits) {
+            Err(Refusal::Wrong(_)) => result,
+            other => other,
+        }
+    }
+
+    fn validate_record(
+        &self,
+        calls: &Calls,
+        record: &Record,
+        level: Level,
+        limits: &Limits,
+    ) -> Result<(), Refusal> {
         let wrong = |why: String| Err(Refusal::Wrong(why));
-        let record = Record::of(calls, limits)?;
         let judges_reads = level.isolation != Isolation::ReadUncommitted;
         // If dirty reads are allowed, being read does not prove that a transaction committed.
         let committed = |txn: &usize| {
@@ -92,7 +110,7 @@ impl Proof {
             if sorted.len() > SEARCHED_MAX {
                 return Err(Spent::Work.into());
             }
-            return match Replay::new(calls, &record, level, &sorted, limits).has_order()? {
+            return match Replay::new(calls, record, level, &sorted, limits).has_order()? {
                 true => wrong(format!("its transactions have an order that satisfies {level}")),
                 false => Ok(()),
             };
@@ -111,7 +129,7 @@ impl Proof {
         {
             return wrong("it does not list exactly the transactions that took effect".to_owned());
         }
-        let mut replay = Replay::new(calls, &record, level, &sorted, limits);
+        let mut replay = Replay::new(calls, record, level, &sorted, limits);
         for txn in named {
             if !replay.commit(*txn as usize)? {
                 return wrong(format!("op {txn} cannot commit at its position in the order"));

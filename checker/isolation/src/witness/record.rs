@@ -25,6 +25,8 @@ pub(super) struct Record {
     pub(super) unclear: Option<usize>,
     /// Whether reads determine the order of writes, through lists or versions.
     pub(super) reads_tell_order: bool,
+    /// Whether a read of the initial value is assumed to have seen a write of that value, if there is one.
+    assumes_writes: bool,
 }
 
 /// The transactions that wrote an object: those whose order is known, and the rest, which come after them.
@@ -38,8 +40,11 @@ pub(super) struct Object {
 type View<'a> = (&'a Access<'a>, &'a [Datum], Vec<Option<usize>>);
 
 impl Record {
-    pub(super) fn of(calls: &Calls, limits: &Limits) -> Result<Self, Refusal> {
-        let mut record = Self::default();
+    pub(super) fn of(calls: &Calls, assumes_writes: bool, limits: &Limits) -> Result<Self, Refusal> {
+        let mut record = Self {
+            assumes_writes,
+            ..Self::default()
+        };
         record.reads.resize_with(calls.calls.len(), Vec::new);
         let mut objects = by_object(calls, &mut record.flaws, limits)?;
         let mut orders = Vec::new();
@@ -201,9 +206,10 @@ impl Record {
             if own.contains(&value) {
                 continue;
             }
+            let may_be_initial = value == initial && !self.assumes_writes;
             if value == initial && !is_rewritten {
                 self.show(number, object, read, &[], updates);
-            } else if let Some(write) = self.source(calls, object, read, value, value == initial) {
+            } else if let Some(write) = self.source(calls, object, read, value, may_be_initial) {
                 self.show(number, object, read, &[write], updates);
                 versions.extend(read.op.version.map(|version| (read.txn, write, version)));
             }
