@@ -1,6 +1,6 @@
 //! The fields of `comparison.json` that cannot be in [`Comparison`] or [`Row`], because programs construct those.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::results::{Comparison, Row, Setting};
 use super::scenarios::Scenario;
 use crate::assessment::Assessment;
+use crate::results::RunVerdict;
 
 /// All of `comparison.json`. It is one object, in which each row includes its [`RowDetails`].
 #[derive(Clone, Debug, PartialEq)]
@@ -82,6 +83,26 @@ impl DetailedComparison {
     #[must_use]
     pub fn details(&self, setting: &Setting, row: &Row) -> RowDetails {
         self.rows.get(&key(setting, row)).cloned().unwrap_or_default()
+    }
+
+    /// The violations that no row shows, such as those of `replication`: each system with the subject of the finding.
+    #[must_use]
+    pub fn violated_invariants(&self) -> BTreeSet<(&str, &str)> {
+        let mut violated = BTreeSet::new();
+        for (system, assessment) in &self.assessments {
+            for finding in &assessment.findings {
+                // A joint claim names several read modes.
+                let is_subject = |row: &Row| {
+                    row.contestant == *system
+                        && finding.subject.split(" + ").any(|mode| mode == row.read_mode)
+                };
+                let has_row = self.settings.iter().flat_map(|it| &it.rows).any(is_subject);
+                if finding.verdict() == RunVerdict::Violation && !has_row {
+                    violated.insert((system.as_str(), finding.subject.as_str()));
+                }
+            }
+        }
+        violated
     }
 
     fn to_value(&self) -> serde_json::Result<Value> {

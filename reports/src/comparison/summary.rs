@@ -9,6 +9,8 @@ use crate::format::{count, duration_ms};
 use crate::page::{Badge, claim_badge};
 use crate::results::ClaimVerdict;
 
+const VIOLATED: &str = "Claims violated:";
+
 /// The summary as the page shows it.
 pub(super) struct Summary<'a> {
     /// Whether the table tells how old values were.
@@ -118,6 +120,20 @@ fn sentences(comparison: &DetailedComparison, modes: &[Mode<'_>]) -> Vec<Sentenc
     let unseen = kept(|mode| !mode.is_linearizable() && mode.stale_reads == 0);
     let old = kept(|mode| mode.stale_reads > 0);
     let mut sentences = Vec::new();
+    let invariants = comparison.violated_invariants();
+    if !invariants.is_empty() {
+        let of_modes = (!broken.is_empty()).then(|| names(&broken));
+        let others = invariants
+            .iter()
+            .map(|(system, subject)| format!("{system} ({subject})"));
+        sentences.push(Sentence {
+            lead: VIOLATED,
+            text: format!(
+                "{}.",
+                Vec::from_iter(of_modes.into_iter().chain(others)).join("; ")
+            ),
+        });
+    }
     let mut say = |lead, modes: &[&Mode<'_>], more: &str| {
         if !modes.is_empty() {
             let median = median(modes.iter().copied());
@@ -126,7 +142,9 @@ fn sentences(comparison: &DetailedComparison, modes: &[Mode<'_>]) -> Vec<Sentenc
             sentences.push(Sentence { lead, text });
         }
     };
-    say("Claims violated:", &broken, "");
+    if invariants.is_empty() {
+        say(VIOLATED, &broken, "");
+    }
     say(
         "Undecided:",
         &unsure,

@@ -235,7 +235,7 @@ fn nothing_to_show_is_said_in_words() {
         "No read was provably stale.",
         "No partition placed a node on this side",
         "No data: no client sent a request to a node that was partitioned from the majority.",
-        "None: no read was stale, and no claim was violated.",
+        "None: no read was stale, and no read mode violated its claim.",
     ] {
         assert!(page.contains(text), "{text}");
     }

@@ -100,19 +100,30 @@ fn details(comparison: &DetailedComparison, width: usize) -> String {
 /// What the tables show, in a few lines.
 fn conclusion(comparison: &DetailedComparison, width: usize) -> String {
     let rows = || comparison.settings.iter().flat_map(|setting| &setting.rows);
-    let modes = |title: &str, has: &dyn Fn(&Row) -> bool| {
+    let modes = |title: &str, has: &dyn Fn(&Row) -> bool, others: BTreeSet<(&str, &str)>| {
         let names: BTreeSet<String> = rows()
             .filter(|row| has(row))
             .map(|row| format!("{}/{}", row.contestant, row.read_mode))
+            .chain(
+                others
+                    .iter()
+                    .map(|(system, subject)| format!("{system}/{subject}")),
+            )
             .collect();
         let names = Vec::from_iter(names).join(", ");
         format!("{title}: {}.", if names.is_empty() { "none" } else { &names })
     };
-    let mut lines = vec![modes("Violated claims", &|row| {
-        row.verdict == ClaimVerdict::Invalid
-    })];
+    let mut lines = vec![modes(
+        "Violated claims",
+        &|row| row.verdict == ClaimVerdict::Invalid,
+        comparison.violated_invariants(),
+    )];
     if comparison.tells_staleness() {
-        lines.push(modes("Stale reads", &|row| row.staleness.stale_reads > 0));
+        lines.push(modes(
+            "Stale reads",
+            &|row| row.staleness.stale_reads > 0,
+            BTreeSet::new(),
+        ));
     }
     let is_overloaded = |label: &str| {
         comparison.settings.iter().any(|setting| {
@@ -369,6 +380,18 @@ mod tests {
                 "{text}"
             );
         }
+    }
+
+    #[test]
+    fn a_violated_invariant_is_listed_with_the_violated_claims() {
+        let mut comparison = DetailedComparison::from(comparison());
+        let mut all = crate::samples::findings();
+        // A violation of a read mode, a failed recovery, and a crash.
+        "leader-local".clone_into(&mut all[0].subject);
+        let assessment = comparison.assessments.entry("raft B".to_owned()).or_default();
+        assessment.findings = [0, 2, 3].map(|at| all[at].clone()).into();
+        assert!(conclusion(&comparison, 200).contains("Violated claims: raft B/recovery."));
+        assert_eq!(findings(&comparison)[0], "Claims violated: raft B (recovery).");
     }
 
     fn comparison() -> Comparison {
