@@ -20,7 +20,7 @@ use super::rules::{self, Rule, RuleVerdict, as_calls};
 use super::set::Set;
 use super::{certify, initial, suggest};
 use crate::budget::Spent;
-use crate::call::{Calls, Datum, Marks};
+use crate::call::{Call, Calls, Datum, Marks};
 use crate::certificate::{Certificate, Refusal};
 use crate::linearizable::{Options, in_pool};
 use crate::orders::ObjectOrders;
@@ -219,6 +219,12 @@ impl BuiltIn {
     #[must_use]
     pub fn has_rule(self) -> bool {
         self.rule().is_some()
+    }
+
+    /// Whether a call accesses the resource that a lock guards, which is not part of the tested system.
+    #[must_use]
+    pub fn is_guarded_access(self, call: &Call) -> bool {
+        self == Self::LeasedLock && matches!(&*call.f, "read" | "write")
     }
 
     /// Whether [`check_eventual`](super::check_eventual) supports this model.

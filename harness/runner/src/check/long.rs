@@ -167,6 +167,17 @@ impl<'a> Long<'a> {
         outcome
     }
 
+    /// Passes all [requests](RunHistory::into_requests) to `each`, a part at a time.
+    ///
+    /// # Errors
+    /// As for [`sample`](Self::sample).
+    pub fn requests(&self, each: &mut dyn FnMut(&History)) -> Result<()> {
+        match &self.streamed {
+            Some(streamed) => streamed.requests(each),
+            None => self.sample(&[], each).map(drop),
+        }
+    }
+
     /// A sample for a report, which includes the ops that are `shown`. `each` is as for [`check`](Self::check).
     ///
     /// # Errors

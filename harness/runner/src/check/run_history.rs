@@ -22,6 +22,7 @@ use crate::config::test_file::Test;
 use crate::store::compaction;
 use crate::workload::Operations;
 use crate::workload::abbreviate::shortened;
+use crate::workload::ops::Effect;
 
 const BUFFER_BYTES: usize = 256 << 10;
 
@@ -120,6 +121,18 @@ impl<'a> RunHistory<'a> {
         }
     }
 
+    /// Its requests to the system, for the figures of reads and writes. One that does both is listed once as each.
+    #[must_use]
+    pub fn into_requests(mut self) -> History {
+        if let Some((imported, ops, _)) = &self.imported {
+            let all = std::mem::take(&mut self.history.ops)
+                .into_iter()
+                .zip(calls(imported));
+            self.history.ops = all.flat_map(|(op, call)| requests(op, call, ops)).collect();
+        }
+        self.history
+    }
+
     /// A description of each operation that has a JSON value.
     #[must_use]
     pub fn texts(&self) -> Cow<'_, [String]> {
@@ -140,7 +153,7 @@ impl<'a> RunHistory<'a> {
     #[must_use]
     pub fn stable_latency(&self) -> Option<splitbrain_reports::results::StableLatencyMs> {
         let (imported, ops, _) = self.imported.as_ref().filter(|(_, ops, _)| ops.model.is_set())?;
-        let is_read = |call: &Call| ops.effect_of(call) == crate::workload::ops::Effect::Reads;
+        let is_read = |call: &Call| ops.effect_of(call) == Effect::Reads;
         super::stable_latency::stable_latency(calls(imported), is_read)
     }
 
@@ -244,5 +257,52 @@ pub(super) fn as_op(call: &Call, (read_mode, node): Place, ops: &Operations) -> 
             .as_ref()
             .and_then(Datum::as_name)
             .and_then(|text| text.split_once(':')?.0.parse().ok()),
+    }
+}
+
+/// The read and the write that `op`, the form of `call` that [`as_op`] returns, requests from the system.
+pub(super) fn requests(op: Op, call: &Call, ops: &Operations) -> Vec<Op> {
+    if ops
+        .model
+        .built_in()
+        .is_some_and(|model| model.is_guarded_access(call))
+    {
+        return Vec::new();
+    }
+    let write = (ops.effect_of(call) == Effect::Both).then(|| Op {
+        action: Effect::Writes.as_action(),
+        ..op.clone()
+    });
+    [op].into_iter().chain(write).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_checker::history::{Action, Outcome};
+
+    use super::*;
+    use crate::workload::ops::LOCK;
+
+    #[test]
+    fn an_acquisition_reads_and_writes_and_a_guarded_access_is_no_request() {
+        let are_reads = |f: &str| {
+            let call = Call {
+                process: Datum::Int(0),
+                f: f.into(),
+                key: None,
+                argument: Datum::Nil,
+                answer: None,
+                outcome: Outcome::Ok,
+                invoked_ns: 0,
+                completed_ns: Some(1),
+                error: None,
+                events: (0, Some(1)),
+            };
+            let all = requests(as_op(&call, (None, None), &LOCK), &call, &LOCK);
+            Vec::from_iter(all.iter().map(|op| op.action == Action::Read))
+        };
+        assert_eq!(are_reads("acquire"), [true, false]);
+        assert_eq!(are_reads("release"), [false]);
+        assert!(are_reads("read").is_empty() && are_reads("write").is_empty());
     }
 }

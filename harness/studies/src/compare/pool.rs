@@ -152,9 +152,9 @@ impl Pool {
         };
         let long = Long::of(test, &file, Some(results.ops.total));
         match &long {
-            Some(long) => long.sample(&[], &mut add_part).map(drop),
+            Some(long) => long.requests(&mut add_part),
             None => RunHistory::read(test, &file)
-                .map(|run| add_part(&run.history))
+                .map(|run| add_part(&run.into_requests()))
                 .map_err(|error| Failure::Input(error.to_string())),
         }
         .map_err(|failure| Failure::host(failure.to_string()))?;

@@ -33,6 +33,22 @@ impl Streamed<'_> {
         scanned.map_err(|error| Failure::Input(error.to_string()))
     }
 
+    /// Passes all [requests](RunHistory::into_requests) to `each`, in batches.
+    pub(in crate::check) fn requests(&self, each: &mut dyn FnMut(&History)) -> Result<()> {
+        let mut batch = empty(self.test);
+        self.visit(|op, entry| {
+            batch
+                .ops
+                .extend(run_history::requests(op, entry.outline(), self.ops));
+            if batch.ops.len() >= BATCH_OPS {
+                each(&batch);
+                batch.ops.clear();
+            }
+        })?;
+        each(&batch);
+        Ok(())
+    }
+
     /// A sample of a history of so many `ops`, without their descriptions. `each` sees all ops, in batches.
     pub(in crate::check) fn sample(
         &self,
