@@ -1,5 +1,6 @@
 //! From the history of a scenario to the cell of each read mode.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use splitbrain_checker::consistency::{Consistency, Models};
@@ -195,8 +196,10 @@ impl Finished<'_> {
             cell.refuted = Some(model.name().to_owned());
             // Stale reads also cause cycles, whose explanations assume that the reads are linearizable.
             let is_only_stale = !is_violated && model == Consistency::Linearizable;
-            let stalest =
-                || is_only_stale.then(|| example::stalest(&part, &staleness(&part), &claim.read_mode));
+            let stalest = || {
+                let episodes = Vec::from_iter(self.episodes(self.history));
+                is_only_stale.then(|| stale_example(&part, &episodes, &claim.read_mode))
+            };
             let (class, mut ops) = match unexcused.or_else(|| stalest().flatten()) {
                 Some(ops) => (AnomalyClass::StaleRead, ops),
                 None => (
@@ -353,6 +356,27 @@ impl Finished<'_> {
     }
 }
 
+/// The stalest read at the target of a fault. Otherwise it is the stalest of all, which the fault may not have caused.
+fn stale_example(part: &History, episodes: &[Episode<'_>], read_mode: &str) -> Option<Counterexample> {
+    let is_affected = |op: &Op| {
+        episodes.iter().any(|it| {
+            it.is_at_target(op) && (it.faults[0].start_ns..it.partition_ns().end).contains(&op.invoked_ns)
+        })
+    };
+    let positions = (0..part.ops.len()).filter(|at| is_affected(&part.ops[*at]));
+    let affected = BTreeSet::from_iter(positions.map(|at| part.index_of(at).0));
+    let all = staleness(part);
+    let mut at_targets = all.clone();
+    at_targets.reads.retain(|read| affected.contains(&read.op.0));
+    example::stalest(part, &at_targets, read_mode).or_else(|| {
+        let mut found = example::stalest(part, &all, read_mode)?;
+        if !episodes.is_empty() {
+            found.reason += "; this read is not known to have reached the target of a fault while it lasted";
+        }
+        Some(found)
+    })
+}
+
 /// The cell of a read mode under the random faults, from its `rows` in all cluster sizes: the worst of them.
 pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetails)>) -> Option<Cell> {
     let rank = |(row, _): &&(Row, RowDetails)| {
@@ -390,4 +414,61 @@ pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetai
     cell.anomaly = anomaly.map(str::to_owned);
     cell.example.clone_from(example);
     Some(cell)
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_checker::history::{Action, Key, NodeName, ProcessId, Value, Version};
+    use splitbrain_reports::results::FaultRecord;
+
+    use super::*;
+
+    #[test]
+    fn a_stale_read_at_the_target_is_preferred_to_a_staler_one_elsewhere() {
+        let op = |process: u64, node: u16, value: i64, is_read: bool| Op {
+            process: ProcessId(process),
+            key: Key(0),
+            action: match is_read {
+                true => Action::Read,
+                false => Action::Write { value: Value(value) },
+            },
+            outcome: history::Outcome::Ok,
+            invoked_ns: 10 * process,
+            completed_ns: Some(10 * process + 1),
+            observed: is_read.then_some(Some(Value(value))),
+            version: Some(Version(value as u64)),
+            read_mode: None,
+            node: Some(NodeName(node)),
+            served_by: None,
+            term: None,
+            error: None,
+        };
+        let history = History {
+            ops: vec![
+                op(1, 2, 1, false),
+                op(2, 2, 2, false),
+                op(3, 0, 1, true),
+                op(4, 1, 1, true),
+            ],
+            nodes: vec!["n1".into(), "n2".into(), "n3".into()],
+            ..History::default()
+        };
+        let reason = |target: &str| {
+            let faults = [FaultRecord {
+                nodes: vec![target.into()],
+                stop_ns: Some(100),
+                ..FaultRecord::default()
+            }];
+            let episode = Episode {
+                history: &history,
+                is_routed: false,
+                events: &[],
+                faults: &faults,
+            };
+            stale_example(&history, &[episode], "local").unwrap().reason
+        };
+        let (at_target, elsewhere) = (reason("n1"), reason("n3"));
+        assert!(at_target.starts_with("process 3 ") && !at_target.contains("target"));
+        assert!(elsewhere.starts_with("process 4 ") && elsewhere.contains("target"));
+    }
 }
