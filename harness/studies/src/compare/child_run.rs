@@ -86,7 +86,11 @@ impl ChildRun {
         }) = &self.stored
         {
             run.verdict = results.verdict;
-            run.reason.clone_from(&results.reason);
+            // Such a run advises adding faults, but the scenarios may inject them. The headline has the advice for all runs.
+            run.reason = match (results.verdict, results.faults_scheduled) {
+                (RunVerdict::Pass, 0) => "every claim held; this run had no faults".to_owned(),
+                _ => results.reason.clone(),
+            };
             run.report = RunFolder::open(directory).ok().map(|directory| {
                 let report = directory.report();
                 let relative = report.strip_prefix(comparison.path()).unwrap_or(&report);

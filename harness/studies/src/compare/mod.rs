@@ -283,7 +283,7 @@ impl<'a> Field<'a> {
                 claim.reason
             ));
         }
-        output::note(&format!("  {}", results.reason));
+        output::note(&format!("  {}", run.reason));
         self.runs.push(run);
         Ok(())
     }
@@ -471,5 +471,29 @@ mod tests {
         assert_eq!(violated.assessments["raft"].findings.len(), 1);
         let warned = compare(crate::samples::warned());
         assert!(warned.runs.is_empty() && !warned.assessments["raft"].warnings.is_empty());
+    }
+
+    #[test]
+    fn a_run_without_faults_gives_no_advice_of_its_own() {
+        let store = tempfile::tempdir().unwrap();
+        let options = ComparisonOptions {
+            named: vec!["raft".to_owned()],
+            ..ComparisonOptions::default()
+        };
+        let directory = ComparisonFolder::create(store.path(), "raft", "20260101T000000Z", 1).unwrap();
+        let mut results = crate::samples::run(&[]);
+        (results.verdict, results.faults_scheduled) = (RunVerdict::Pass, 0);
+        "add --nemesis partition,kill".clone_into(&mut results.reason);
+        let child = ChildRun {
+            stored: Some(Stored {
+                results,
+                directory: store.path().join("run"),
+                acceleration: None,
+                faster_run: None,
+            }),
+            stderr: String::new(),
+        };
+        let run = child.summary("raft", &options.plan().unwrap().runs[0].test, &directory);
+        assert_eq!(run.reason, "every claim held; this run had no faults");
     }
 }

@@ -100,7 +100,7 @@ impl Subject<'_> {
             Failover::Never if !self.entrant.system.properties().has_leader => Some("it reports no leader"),
             Failover::Never => Some("no other node can take over from its leader"),
             Failover::Unstated if self.failover.is_none() => Some(
-                "no failover happened under the random faults; if it has one, set `failover = true` in its file",
+                "no failover happened outside the scenarios; if it has one, set `failover = true` in its file",
             ),
             Failover::Unstated | Failover::Expected => None,
         }
