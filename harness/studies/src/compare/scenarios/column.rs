@@ -85,6 +85,7 @@ impl Column {
                 if known.is_missed && is_better && new.cell.outcome != Outcome::NotTested {
                     (known.cell.costs, known.cell.isolations) = (new.cell.costs, new.cell.isolations);
                     known.cell.overloaded = new.cell.overloaded;
+                    known.cell.only_at_leader = new.cell.only_at_leader;
                 }
                 known.is_missed &= new.is_missed;
                 if let Some((held, also)) = known.held.as_mut().zip(new.held) {
