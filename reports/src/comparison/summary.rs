@@ -69,6 +69,8 @@ impl<'a> Line<'a> {
         Self {
             badge: claim_badge(mode.verdict),
             held: match (&mode.held, mode.verdict) {
+                // It violated its claim only together with other modes, or in a run that counts for no figure.
+                (Some(held), ClaimVerdict::Invalid) if *held == mode.claim => format!("not {held}"),
                 (held, ClaimVerdict::Invalid) => {
                     format!("{}, claimed {}", held.as_deref().unwrap_or("nothing"), mode.claim)
                 }

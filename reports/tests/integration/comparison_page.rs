@@ -380,6 +380,15 @@ fn sentences(page: &str) -> Vec<String> {
 }
 
 #[test]
+fn a_violated_claim_is_not_shown_as_the_model_that_held() {
+    let mut all = comparison();
+    let row = &mut all.settings[0].rows[0];
+    (row.verdict, row.strongest_model) = (ClaimVerdict::Invalid, Some(row.claim.clone()));
+    let expected = format!("</span> not {}</td>", row.claim);
+    assert!(comparison_page(&all).contains(&expected));
+}
+
+#[test]
 fn the_summary_says_what_was_kept_and_at_what_price() {
     let mut all = comparison();
     assert_eq!(
