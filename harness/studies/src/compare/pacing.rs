@@ -79,6 +79,7 @@ fn lacks_failover_time(plan: &Plan, subject: &Subject<'_>) -> Result<bool> {
     let was_attempted =
         test.schedule_file.is_none() && test.schedule.events.iter().any(ScheduledFault::removes_leader);
     Ok(plan.scenarios.iter().any(|it| *it != Scenario::ReadCost)
+        && test.mix.writers.is_none()
         && scale.failover == Failover::Expected
         && scale.failover_time.or(subject.failover).is_none()
         && !subject.entrant.system.is_bundled()
