@@ -77,7 +77,7 @@ pub(crate) fn was_read(files: &[(Node, CorruptedFile)]) -> Option<Condition> {
         "give a pattern of files that the server reads after a restart, as in corrupt-file:minority-bit-flip:*.wal".to_owned()
     };
     let met = "nodes read corrupted files";
-    (!files.is_empty()).then(|| condition("corruption-read", met, &problems, advice))
+    (!files.is_empty()).then(|| condition(super::evidence::CORRUPTION_READ, met, &problems, advice))
 }
 
 /// A note about the exits of one corrupted node, if it had any.

@@ -58,7 +58,7 @@ pub(crate) fn condition(test: &Test, nemesis: &[NemesisEvent]) -> Option<Conditi
         .then(|| "no leader reported a term, so election safety is untested".to_owned());
     let advice = || "correct `term` of `status` in [client], or remove `election-safety`".to_owned();
     Some(super::evidence::condition(
-        "terms-reported",
+        super::evidence::TERMS_REPORTED,
         "leaders reported their terms",
         problem.as_slice(),
         advice,

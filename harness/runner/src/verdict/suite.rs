@@ -122,7 +122,7 @@ pub(crate) fn conditions(test: &Test, suite: &Outcome, faults: &[FaultRecord]) -
         let advice =
             || "make the commands run longer, or start the faults earlier with --schedule".to_owned();
         conditions.push(condition(
-            "commands-during-faults",
+            super::evidence::COMMANDS_DURING_FAULTS,
             "test commands ran during the faults",
             problem.as_slice(),
             advice,

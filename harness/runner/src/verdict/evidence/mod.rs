@@ -40,8 +40,11 @@ const READ_BACK: &str = "writes-read-back";
 /// The conditions about the state of the cluster after the load.
 pub const AT_THE_END: [&str; 4] = [RECOVERED, FINAL_READS, READ_BACK, SUITE];
 
+pub(super) const TERMS_REPORTED: &str = "terms-reported";
+pub(super) const CORRUPTION_READ: &str = "corruption-read";
+pub(super) const COMMANDS_DURING_FAULTS: &str = "commands-during-faults";
 /// The conditions that a wrong configuration makes every run miss, whatever its schedule.
-pub const OF_CONFIGURATION: [&str; 3] = ["terms-reported", "corruption-read", "commands-during-faults"];
+pub const OF_CONFIGURATION: [&str; 3] = [TERMS_REPORTED, CORRUPTION_READ, COMMANDS_DURING_FAULTS];
 /// The name of the condition that disk faults could affect the data. It is listed only if it is not met.
 pub const DATA_ON_DISK: &str = "data-on-disk";
 
