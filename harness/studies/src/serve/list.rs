@@ -87,7 +87,7 @@ fn summary(tree: &Tree, found: &[usize], of: usize) -> String {
     let verdicts = || found.iter().map(|at| tree.entry(*at).verdict);
     let told = [
         (Some(RunVerdict::Violation), "with a violation"),
-        (Some(RunVerdict::HarnessError), "with a harness error"),
+        (Some(RunVerdict::HarnessError), "with an error"),
         (Some(RunVerdict::Unknown), "unknown"),
         (Some(RunVerdict::Pass), "passed"),
         (None, "without a verdict"),
