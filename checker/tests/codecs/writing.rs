@@ -160,3 +160,50 @@ fn json_is_refused_where_a_completion_would_contradict_its_invocation() {
         assert!(put(harmless).is_ok(), "{harmless}");
     }
 }
+
+/// The export of a file, read back, and its losses.
+fn round_trip(text: &str, from: Format, to: Format) -> (Imported, String) {
+    let (read, mut written) = (read_bytes(text.as_bytes(), from, "h").unwrap(), Vec::new());
+    let losses = read.export(to, &mut written).unwrap();
+    let losses: Vec<String> = losses.iter().map(ToString::to_string).collect();
+    (read_bytes(&written, to, "h").unwrap(), losses.join("; "))
+}
+
+#[test]
+fn an_export_keeps_marks_or_reports_their_loss() {
+    let text = "{:process 0 :type :invoke :f :assign :value [3] :seek-to-beginning? true}
+                {:process 0 :type :ok :f :assign :value [3]}
+                {:process 0 :type :invoke :f :read} {:process 0 :type :ok :f :read :value 4 :final? true}";
+    for format in [Format::JepsenEdn, Format::ElleJson] {
+        let (back, losses) = round_trip(text, Format::JepsenEdn, format);
+        let Content::Calls(calls) = &back.content else {
+            panic!("it has no header")
+        };
+        let marks: Vec<(bool, bool)> = (calls.calls.iter())
+            .map(|call| (back.marks().seeks_to_beginning(call), back.marks().is_final(call)))
+            .collect();
+        assert_eq!(marks, [(true, false), (false, true)]);
+        assert!(!losses.contains("final?"), "{losses}");
+        let (_, losses) = back.each_key().unwrap();
+        assert!(
+            losses
+                .iter()
+                .any(|loss| loss.what.contains("final?") && loss.count == 2)
+        );
+    }
+}
+
+#[test]
+fn an_export_reports_the_loss_of_versions() {
+    let text = "{:process 0 :type :invoke :f :write :value [7 [nil 3]]} {:process 0 :type :ok :f :write :value [7 [1 3]]}
+                {:process 0 :type :invoke :f :read :value [7 [nil nil]]} {:process 0 :type :ok :f :read :value [7 [1 3]]}";
+    let (_, losses) = round_trip(text, Format::JepsenEdn, Format::JepsenEdn);
+    assert!(losses.contains("the versions of 2 ops"), "{losses}");
+}
+
+#[test]
+fn sessions_are_exported_without_invocations() {
+    let (back, losses) = round_trip("w(4,1,0,1)\nr(4,1,0,2)\n", Format::Plume, Format::JepsenEdn);
+    assert!(back.notes[0].contains("no invocations"), "{:?}", back.notes);
+    assert!(losses.contains("--initial 0"), "{losses}");
+}

@@ -5,7 +5,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use splitbrain_checker::codec::{self, Content, ExportError, Format, Loss};
+use splitbrain_checker::codec::{Content, ExportError, Format, Imported, Loss};
 
 use super::history_file::{self, history_of, is_same_file};
 use super::{check_modes, export_keys};
@@ -54,14 +54,14 @@ pub(super) fn export(args: &ExportArgs) -> Result<Exit> {
     if args.each_key {
         export_keys::check(args.to, args.output.as_deref())?;
     }
-    let content = of_mode(history_file::read(&args.file, args.format, None)?.content, args)?;
+    let read = of_mode(history_file::read(&args.file, args.format, None)?, args)?;
     let losses = match &args.output {
         Some(out) if args.each_key => {
-            let written = export_keys::write(&content, args.to, out);
+            let written = export_keys::write(&read, args.to, out);
             written.map_err(|error| failure(args, &out.display().to_string(), error))?
         }
-        Some(out) => to_file(&content, args, out)?,
-        None => match written(&content, args, io::stdout().lock()) {
+        Some(out) => to_file(&read, args, out)?,
+        None => match written(&read, args, io::stdout().lock()) {
             // A reader that went away, as `head` does, wants no more.
             Err(ExportError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
                 return Ok(Exit::Pass);
@@ -76,8 +76,8 @@ pub(super) fn export(args: &ExportArgs) -> Result<Exit> {
 }
 
 /// The history with the reads of the mode asked for. Other tools know of no modes, and take all reads for linearizable.
-fn of_mode(mut content: Content, args: &ExportArgs) -> Result<Content> {
-    match (&mut content, &args.read_mode) {
+fn of_mode(mut read: Imported, args: &ExportArgs) -> Result<Imported> {
+    match (&mut read.content, &args.read_mode) {
         (Content::Native(parsed), Some(mode)) => {
             parsed.history = check_modes::of_mode(&parsed.history, mode, &args.file)?;
         }
@@ -96,24 +96,24 @@ fn of_mode(mut content: Content, args: &ExportArgs) -> Result<Content> {
         }
         _ => {}
     }
-    Ok(content)
+    Ok(read)
 }
 
 /// Writes beside `out` first, so that a failure half-way leaves nothing that looks like a history. What is no file, such as
 /// a pipe, is written to and never replaced.
-fn to_file(content: &Content, args: &ExportArgs, out: &Path) -> Result<Vec<Loss>> {
+fn to_file(read: &Imported, args: &ExportArgs, out: &Path) -> Result<Vec<Loss>> {
     let shown = out.display().to_string();
     if fs::symlink_metadata(out).is_ok_and(|about| !about.is_file()) {
         let sink = File::options().write(true).truncate(true).open(out);
         let sink = sink.map_err(|error| cannot_write(&shown, &error))?;
-        return written(content, args, sink).map_err(|error| failure(args, &shown, error));
+        return written(read, args, sink).map_err(|error| failure(args, &shown, error));
     }
     let mut beside = out.as_os_str().to_owned();
     beside.push(".part");
     let beside = PathBuf::from(beside);
     let file = File::create(&beside).map_err(|error| cannot_write(&shown, &error))?;
     let whole = || -> std::result::Result<Vec<Loss>, ExportError> {
-        let losses = written(content, args, file)?;
+        let losses = written(read, args, file)?;
         fs::rename(&beside, out)?;
         Ok(losses)
     };
@@ -125,11 +125,11 @@ fn to_file(content: &Content, args: &ExportArgs, out: &Path) -> Result<Vec<Loss>
 }
 
 fn written(
-    content: &Content,
+    read: &Imported,
     args: &ExportArgs,
     sink: impl Write,
 ) -> std::result::Result<Vec<Loss>, ExportError> {
-    codec::export(content, args.to, BufWriter::new(sink))
+    read.export(args.to, BufWriter::new(sink))
 }
 
 fn failure(args: &ExportArgs, shown: &str, error: ExportError) -> Failure {

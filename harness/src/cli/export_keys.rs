@@ -6,7 +6,7 @@ use std::io::BufWriter;
 use std::path::{Path, PathBuf};
 
 use splitbrain_checker::call::Datum;
-use splitbrain_checker::codec::{self, Content, ExportError, Format, Loss};
+use splitbrain_checker::codec::{self, ExportError, Format, Imported, Loss};
 
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -51,11 +51,11 @@ fn is_taken(out: &Path) -> bool {
 
 /// Writes the files to a folder beside `out` first, so that a failure half-way leaves nothing that looks whole.
 pub(super) fn write(
-    content: &Content,
+    read: &Imported,
     format: Format,
     out: &Path,
 ) -> std::result::Result<Vec<Loss>, ExportError> {
-    let (parts, mut losses) = codec::each_key(content)?;
+    let (parts, mut losses) = read.each_key()?;
     let extension = extension(format).unwrap_or_default();
     // Without a slash at the end.
     let out = out.components().as_path();

@@ -1,6 +1,6 @@
 //! The events of a history in recording order, with Jepsen's field names.
 
-use crate::call::{Call, Calls, Datum};
+use crate::call::{Call, Calls, Datum, Marks};
 use crate::codec::keys;
 use crate::history::Outcome;
 use crate::sort::SortByInts;
@@ -68,6 +68,7 @@ fn was_invoked(call: &Call) -> bool {
 /// The fields of an event, in the order in which Jepsen has them.
 pub(super) fn fields(
     calls: &Calls,
+    marks: &Marks,
     event: &AnyEvent,
     number: u64,
     pairs: bool,
@@ -121,6 +122,10 @@ pub(super) fn fields(
             )
         }
     };
+    let mark = |name: &'static str, is_marked: fn(&Marks, &Call) -> bool| {
+        let is_set = matches!(event, AnyEvent::Call(event) if is_marked(marks, &calls.calls[event.at]));
+        is_set.then_some((name, Datum::Bool(true)))
+    };
     let fields = [
         Some(("index", Datum::Int(number as i64))),
         time,
@@ -130,6 +135,8 @@ pub(super) fn fields(
         key.map(|key| ("key", key)),
         value.map(|value| ("value", value)),
         error.map(|error| ("error", error)),
+        mark("final?", Marks::is_final),
+        mark("seek-to-beginning?", Marks::seeks_to_beginning),
     ];
     fields.into_iter().flatten().collect()
 }

@@ -5,13 +5,14 @@ use rustc_hash::FxHashMap;
 use super::ExportError;
 use super::event::{AnyEvent, fields};
 use super::loss::has_other_kind;
-use crate::call::{Call, Calls, Datum, Process};
+use crate::call::{Call, Calls, Datum, Marks, Process};
 use crate::codec::complete::settle;
 use crate::codec::json::json_value;
 
 /// An event as an object.
 pub(super) fn event(
     calls: &Calls,
+    marks: &Marks,
     event: &AnyEvent,
     number: u64,
     pairs: bool,
@@ -20,7 +21,7 @@ pub(super) fn event(
         AnyEvent::Call(event) => event.at,
         AnyEvent::Nemesis(at) => *at,
     };
-    let fields = fields(calls, event, number, pairs).into_iter();
+    let fields = fields(calls, marks, event, number, pairs).into_iter();
     let entries = fields.map(|(name, value)| (Datum::string(name), value)).collect();
     let mut text = String::new();
     write(&Datum::Map(entries), &mut text).map_err(|kind| ExportError::NotJson { call, kind })?;

@@ -4,8 +4,8 @@ use std::fmt;
 
 use super::native;
 use crate::call::{Call, Calls, Datum};
-use crate::codec::Format;
 use crate::codec::json::json_value;
+use crate::codec::{Content, Format, Imported};
 use crate::history::{Action, History, Op, Outcome};
 
 /// Information in a history that was lost in an export.
@@ -55,6 +55,27 @@ pub(super) fn of_history(history: &History) -> Vec<Loss> {
             count(|op| op.process.0 > i64::MAX as u64),
         ),
         ("the times beyond 63 bits", count(too_great)),
+    ])
+}
+
+/// What is lost of the information that a file has in addition to its calls.
+pub(super) fn of_file(read: &Imported, keeps_marks: bool) -> Vec<Loss> {
+    let Content::Calls(calls) = &read.content else {
+        return Vec::new();
+    };
+    let is_marked = |call: &&Call| read.marks.is_final(call) || read.marks.seeks_to_beginning(call);
+    let marked = calls.calls.iter().filter(is_marked).count();
+    let has_initial = read.format == Format::Plume;
+    losses([
+        ("the versions", read.versions_of_calls.iter().flatten().count()),
+        (
+            "the fields `:final?` and `:seek-to-beginning?`",
+            if keeps_marks { 0 } else { marked },
+        ),
+        (
+            "the initial state (check with --initial 0)",
+            if has_initial { calls.calls.len() } else { 0 },
+        ),
     ])
 }
 

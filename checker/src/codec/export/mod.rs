@@ -13,8 +13,8 @@ use std::io::{self, Write};
 pub use each_key::{KeyPart, each_key};
 pub use loss::Loss;
 
-use super::{Content, Format};
-use crate::call::{Calls, Datum, short};
+use super::{Content, Format, Imported};
+use crate::call::{Calls, Datum, Marks, short};
 use crate::history::{DataModel, Header};
 use event::{AnyEvent, all_events, events, fields, writes_pairs};
 
@@ -55,6 +55,44 @@ pub enum ExportError {
     },
 }
 
+impl Imported {
+    /// Writes the history to `sink` with its [marks](Self::marks), and returns what `format` cannot represent.
+    ///
+    /// # Errors
+    /// As [`export`].
+    pub fn export(&self, format: Format, sink: impl Write) -> Result<Vec<Loss>, ExportError> {
+        let mut losses = match &self.content {
+            Content::Native(_) => export(&self.content, format, sink)?,
+            Content::Calls(calls) if self.format.has_only_sessions() => {
+                export_calls(&without_invocations(calls), format, sink)?
+            }
+            Content::Calls(calls) => write_calls(calls, &self.marks, format, sink)?,
+        };
+        losses.extend(loss::of_file(self, format != Format::Native));
+        Ok(losses)
+    }
+
+    /// Splits the history as [`each_key()`] does, and also reports the loss of marks and versions.
+    ///
+    /// # Errors
+    /// As [`each_key()`].
+    pub fn each_key(&self) -> Result<(Vec<KeyPart>, Vec<Loss>), ExportError> {
+        let (parts, mut losses) = each_key(&self.content)?;
+        losses.extend(loss::of_file(self, false));
+        Ok((parts, losses))
+    }
+}
+
+/// The transactions of sessions as completions only. Their invocations would overlap within a process.
+fn without_invocations(calls: &Calls) -> Calls {
+    let mut calls = calls.clone();
+    for (at, call) in (0_u64..).zip(&mut calls.calls) {
+        (call.events, call.completed_ns) = ((at, Some(at)), Some(at + 1));
+        call.answer = call.answer.take().or_else(|| Some(call.argument.clone()));
+    }
+    calls
+}
+
 /// Writes a history to `sink`, and returns what `format` cannot represent.
 ///
 /// # Errors
@@ -83,13 +121,22 @@ pub fn export(content: &Content, format: Format, sink: impl Write) -> Result<Vec
 ///
 /// # Errors
 /// As [`export`].
-pub fn export_calls(calls: &Calls, format: Format, mut sink: impl Write) -> Result<Vec<Loss>, ExportError> {
+pub fn export_calls(calls: &Calls, format: Format, sink: impl Write) -> Result<Vec<Loss>, ExportError> {
+    write_calls(calls, &Marks::default(), format, sink)
+}
+
+fn write_calls(
+    calls: &Calls,
+    marks: &Marks,
+    format: Format,
+    mut sink: impl Write,
+) -> Result<Vec<Loss>, ExportError> {
     let pairs = writes_pairs(calls);
     match format {
         Format::Native => return to_native(calls, sink),
         Format::JepsenEdn => {
             for (number, event) in (0_u64..).zip(all_events(calls)) {
-                writeln!(sink, "{}", edn(calls, &event, number, pairs))?;
+                writeln!(sink, "{}", edn(calls, marks, &event, number, pairs))?;
             }
         }
         Format::ElleJson => {
@@ -98,7 +145,7 @@ pub fn export_calls(calls: &Calls, format: Format, mut sink: impl Write) -> Resu
             sink.write_all(b"[")?;
             for (number, event) in (0_u64..).zip(all_events(calls)) {
                 sink.write_all(if number == 0 { b"\n" } else { b",\n" })?;
-                sink.write_all(json::event(calls, &event, number, pairs)?.as_bytes())?;
+                sink.write_all(json::event(calls, marks, &event, number, pairs)?.as_bytes())?;
             }
             sink.write_all(b"\n]\n")?;
         }
@@ -129,9 +176,9 @@ fn to_native(calls: &Calls, sink: impl Write) -> Result<Vec<Loss>, ExportError> 
     Ok(loss::to_native(calls, &history.ops))
 }
 
-fn edn(calls: &Calls, event: &AnyEvent, number: u64, pairs: bool) -> Datum {
+fn edn(calls: &Calls, marks: &Marks, event: &AnyEvent, number: u64, pairs: bool) -> Datum {
     let key = |name: &str| Datum::Keyword(name.into());
-    let fields = fields(calls, event, number, pairs).into_iter();
+    let fields = fields(calls, marks, event, number, pairs).into_iter();
     // Use the conventional field order. This map is only written, never compared.
     Datum::Map(fields.map(|(name, value)| (key(name), value)).collect())
 }
