@@ -87,6 +87,15 @@ fn the_end_of_a_log_must_be_polled() {
 }
 
 #[test]
+fn only_a_successful_poll_delivers_a_message() {
+    for outcome in ["fail", "info"] {
+        let polled = send(1, 0, ":a") + &op(1, "poll", "[[:poll]]", outcome, "[[:poll {1 [[0 :a]]}]]");
+        assert_eq!(kafka(&[&polled]), "unknown");
+        assert_eq!(kafka(&[&polled, &poll(2, "1 [[0 :a]]")]), "valid");
+    }
+}
+
+#[test]
 fn the_final_polls_must_return_what_earlier_ones_did() {
     let (whole, end) = (poll(2, "1 [[0 :a] [1 :b]]"), poll(2, ""));
     let read = send(1, 0, ":a") + &send(1, 1, ":b") + &whole + &rewind(2, "[1]");

@@ -67,12 +67,19 @@ impl Missing {
         consumers: &Consumers,
         findings: &mut Findings,
     ) {
-        for message in &logs.messages {
+        for (number, message) in (0..).zip(&logs.messages) {
             let is_polled = u64::from(message.polled.get().is_some());
             findings.count("polled", is_polled);
             match message.acknowledged.get() {
                 Some(_) => findings.count("acknowledged", 1),
                 None => findings.count("recovered", is_polled),
+            }
+            if message.acknowledged.get().is_some() && message.is_seen && is_polled == 0 {
+                findings.count("unseen", 1);
+                findings.doubt(|| {
+                    let message = logs.describe(number);
+                    format!("no successful poll returned the committed {message}, so it may be lost; poll every log again from its beginning")
+                });
             }
         }
         if self.unseen.is_empty() {
