@@ -3,12 +3,12 @@
 //! locking", 2016). Each acquisition returns a greater token than all earlier ones. No lock is granted before the
 //! previous lease has expired or been released, which is checked if `acquire` is invoked with the lease in
 //! milliseconds. No update is lost: each holder increments the register, so no two write the same value, and no
-//! read returns less than an earlier write or read.
+//! read or write has a smaller value than an earlier one.
 //!
 //! The first pass finds the least token and value that each part of the history mentions. The second pass can then drop
 //! the tokens and values that no later call mentions, so its memory does not grow with a correct history.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashMap;
 
@@ -16,6 +16,7 @@ use super::growing::{Given, Growing};
 use super::table::Objects;
 use super::{Example, Findings, RuleReport, Source, Stop, Whole};
 use crate::call::{Call, Datum, Process};
+use crate::history::Outcome;
 use crate::model::lower::{BadCall, answer, int, may_have_happened, no_such};
 
 /// The number of operations on one lock in a part.
@@ -23,6 +24,7 @@ const PART_OPS: usize = if cfg!(test) { 2 } else { 1024 };
 /// The memory of an acquisition, a write or a release.
 const BYTES_PER_ENTRY: usize = 96;
 
+const LOST: &str = "so an update is lost, given that each write increments the register";
 const LEASES_UNCHECKED: &str = "overlapping leases were not checked, because their duration is unknown";
 
 enum Op {
@@ -71,7 +73,12 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
                 .take_if(|(value, end_ns)| call.invoked_ns <= *end_ns && Some(*value) <= greatest);
         }
         entries -= lock.entries();
-        if let Some(op) = op(at, call, lock.last.get(&call.process).map(|(_, token)| *token))? {
+        let held = lock.last.get(&call.process).map(|(_, token)| *token);
+        if &*call.f == "write" && call.outcome == Outcome::Info {
+            lock.indeterminate
+                .extend(call.argument.as_int().map(|value| (value, held)));
+        }
+        if let Some(op) = op(at, call, held)? {
             lock.note(calls, (at, call), &op, &mut findings);
         }
         entries += lock.entries();
@@ -150,11 +157,13 @@ struct Lock {
     last: FxHashMap<Process, (u32, i64)>,
     /// The last write of each value, and the acquisition before it.
     written: BTreeMap<i64, (u32, Option<(u32, i64)>)>,
+    /// The value of each indeterminate write, and the token of its process.
+    indeterminate: BTreeSet<(i64, Option<i64>)>,
 }
 
 impl Lock {
     fn entries(&self) -> usize {
-        self.grants.len() + self.releases.len() + self.written.len()
+        self.grants.len() + self.releases.len() + self.written.len() + self.indeterminate.len()
     }
 
     fn note(&mut self, calls: &impl Source, (at, call): (u32, &Call), op: &Op, findings: &mut Findings) {
@@ -164,6 +173,7 @@ impl Lock {
             self.check_holders(calls, call.key.as_ref(), Some(token), findings);
             self.releases = self.releases.split_off(&(token, 0));
             self.written = self.written.split_off(&value);
+            self.indeterminate = self.indeterminate.split_off(&(value, None));
         }
         self.ops += 1;
         match *op {
@@ -214,14 +224,8 @@ impl Lock {
         }
         if let Some((before, old)) = self.values.note(&read).filter(|(_, old)| *old > value) {
             findings.found("lost-update", || {
-                let (reader, other) = (calls.who(at), calls.who(before));
-                let verb = if &*calls.call(before).f == "read" {
-                    "read"
-                } else {
-                    "written"
-                };
-                let reason =
-                    format!("{reader} read {value} after {other} had {verb} {old}, so an update is lost");
+                let (reader, earlier) = (calls.who(at), describe_access(calls, before, old));
+                let reason = format!("{reader} read {value} after {earlier}, {LOST}");
                 Example::new([before, at], reason).on(call.key.as_ref())
             });
         }
@@ -229,9 +233,18 @@ impl Lock {
 
     fn write(&mut self, calls: &impl Source, at: u32, call: &Call, value: i64, findings: &mut Findings) {
         findings.count("written", 1);
-        self.values.note(&Given::to(at, call, value));
+        let earlier = self.values.note(&Given::to(at, call, value));
         let grant = self.last.get(&call.process).copied();
         let Some((first, first_grant)) = self.written.insert(value, (at, grant)) else {
+            if let (Some((before, old)), Some((granted, token))) = (earlier, grant)
+                && self.is_stale_write(value, token, old)
+            {
+                findings.found("lost-update", || {
+                    let (writer, earlier) = (calls.who(at), describe_access(calls, before, old));
+                    let reason = format!("{writer} wrote {value} after {earlier}, {LOST}");
+                    Example::new([granted, before, at], reason).on(call.key.as_ref())
+                });
+            }
             return;
         };
         findings.found("lost-update", || {
@@ -250,6 +263,14 @@ impl Lock {
             let grants = grants.into_iter().flatten().map(|(at, _)| at);
             Example::new(grants.chain([first, at]).collect::<Vec<_>>(), reason).on(call.key.as_ref())
         });
+    }
+
+    /// Whether a write of `value` under `token` loses an update, if the register already held `old`, which is no less. A
+    /// holder may retry its own indeterminate write, or store the initial value.
+    fn is_stale_write(&self, value: i64, token: i64, old: i64) -> bool {
+        let mut same_value = self.indeterminate.range((value, None)..=(value, Some(i64::MAX)));
+        !self.indeterminate.contains(&(value, Some(token)))
+            && (old > value || (value != 0 && same_value.next().is_some()))
     }
 
     /// Checks and drops the acquisitions whose tokens are below `floor`, or all of them. It finds repeated tokens, and
@@ -314,4 +335,14 @@ impl Lock {
             self.held = self.held.max(Some((until_ns(true), at)));
         }
     }
+}
+
+/// "process 1 had read 2".
+fn describe_access(calls: &impl Source, at: u32, value: i64) -> String {
+    let verb = if &*calls.call(at).f == "read" {
+        "read"
+    } else {
+        "written"
+    };
+    format!("{} had {verb} {value}", calls.who(at))
 }

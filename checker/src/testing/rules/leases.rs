@@ -2,6 +2,7 @@
 
 use super::{answers, judge, simulate, violation};
 use crate::call::{Call, Calls, Datum};
+use crate::history::Outcome;
 use crate::model::BuiltIn;
 use crate::testing::generate::Choices;
 use crate::testing::{cases, coverage};
@@ -27,7 +28,7 @@ fn goes_back(calls: &Calls, given: &[(u32, i64)]) -> bool {
 }
 
 /// Whether two writes or two acquisitions of a lock had the same answer, the tokens went back, or a read
-/// returned less than an earlier write or read.
+/// returned less than an earlier write or read, or a holder repeated another's indeterminate write after it was observed.
 fn is_no_lock(calls: &Calls, lock: &Datum) -> bool {
     let of = |f: &str| -> Vec<(u32, i64)> {
         let answers = answers(calls, f).into_iter();
@@ -47,7 +48,21 @@ fn is_no_lock(calls: &Calls, lock: &Datum) -> bool {
             .iter()
             .any(|(write, value)| is_earlier(*write) && value > seen)
     };
+    let is_repeated = |&(at, value): &(u32, i64)| {
+        let call = |at: u32| &calls.calls[at as usize];
+        let is_own = |&(grant, _): &(u32, i64)| grant < at && call(grant).process == call(at).process;
+        let is_observed = |&(other, seen): &(u32, i64)| is_before(call(other), call(at)) && seen >= value;
+        let is_indeterminate = |other: &Call| {
+            (&*other.f, other.outcome, other.key.as_ref()) == ("write", Outcome::Info, Some(lock))
+                && int(&other.argument) == value
+        };
+        value != 0
+            && tokens.iter().any(is_own)
+            && of("read").iter().any(is_observed)
+            && calls.calls[..at as usize].iter().any(is_indeterminate)
+    };
     is_twice(&of("write"))
+        || of("write").iter().any(is_repeated)
         || is_twice(&tokens)
         || goes_back(calls, &tokens)
         || of("read").iter().any(is_stale)

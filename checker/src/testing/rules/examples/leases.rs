@@ -160,3 +160,20 @@ fn a_guarded_register_keeps_what_was_read() {
         "unknown"
     );
 }
+
+#[test]
+fn a_holder_does_not_overwrite_a_later_increment() {
+    let holders = op(0, "acquire", "nil", "ok", "1") + &op(1, "acquire", "nil", "ok", "2");
+    let lock = |ops: &[&str]| verdict(BuiltIn::LeasedLock, &[&holders, &ops.concat()]);
+    let read = |value| op(2, "read", "nil", "ok", value);
+    let observed = info(1, "write", "5") + &read("5");
+    assert_eq!(lock(&[&observed, &ok(0, "write", "5")]), "lost-update");
+    assert_eq!(lock(&[&ok(1, "write", "6"), &ok(0, "write", "5")]), "lost-update");
+    let initialized = info(0, "write", "0") + &read("nil");
+    assert_eq!(lock(&[&initialized, &ok(1, "write", "0")]), "valid");
+    assert_eq!(lock(&[&observed, &ok(0, "write", "0")]), "lost-update");
+    // A retry, a write that may be the only one, and an initialization.
+    assert_eq!(lock(&[&observed, &ok(1, "write", "5")]), "valid");
+    assert_eq!(lock(&[&info(0, "write", "5"), &ok(1, "write", "5")]), "valid");
+    assert_eq!(lock(&[&read("nil"), &ok(1, "write", "0")]), "valid");
+}
