@@ -8,6 +8,7 @@ use splitbrain_checker::call::Datum;
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Warning;
+use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::{Level, Order};
 use splitbrain_reports::results::ClaimVerdict;
 use splitbrain_runner::verdict::evidence::FINAL_READS;
@@ -181,9 +182,20 @@ fn check_file(
         }
     };
     // The limit is for judging: a pipe may be slow.
-    let by = &match args.by.consistency() {
-        None if read.format.has_only_sessions() => args.with_consistency(WITHOUT_TIMES).by(),
-        _ => args.by(),
+    let needs_default = read.format.has_only_sessions() && args.by.consistency().is_none();
+    let by = &match args.by().model() {
+        _ if !needs_default => args.by(),
+        Some(Model::Custom(_)) => args.by(),
+        Some(Model::BuiltIn(model))
+            if !isolation::has_transactions(model)
+                && !matches!(model, BuiltIn::Bank | BuiltIn::OverdraftBank) =>
+        {
+            return Err(Failure::Usage(format!(
+                "{} records sessions of transactions, which cannot be checked as `{model}`; omit --model",
+                file.display()
+            )));
+        }
+        _ => args.with_consistency(WITHOUT_TIMES).by(),
     }
     .for_part(1);
     rules::admits(read, file, by)?;

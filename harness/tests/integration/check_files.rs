@@ -308,3 +308,44 @@ fn without_ops_there_is_no_verdict() {
         assert_eq!(line_of(&found)["reason"], "there are no ops to check");
     }
 }
+
+#[test]
+fn a_model_without_transactions_is_rejected_for_sessions() {
+    let found = support::output_of(
+        &["check", "--format=plume", "--model=long-fork", "-"],
+        "w(4,1,0,1)\n",
+    );
+    assert_eq!(found.status.code(), Some(2), "{found:?}");
+    assert!(support::said(&found).contains("omit --model"), "{found:?}");
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn a_custom_model_does_not_pass_by_reordering_a_process() {
+    let directory = tempfile::tempdir().unwrap();
+    let model = directory.path().join("cell.py");
+    let source = "def initial() -> int:\n    return 0\n\n\
+        def step(state: int, op: object) -> tuple:\n    f, key, value = op.value[0]\n    \
+        state = value if f == 'w' else state\n    return state, [[f, key, state]]\n";
+    fs::write(&model, source).unwrap();
+    let exit = |format: &str, text: &str| {
+        let arguments = [
+            "check",
+            "--format",
+            format,
+            "--model",
+            model.to_str().unwrap(),
+            "-",
+        ];
+        support::output_of(&arguments, text).status.code()
+    };
+    for (value, expected) in [(1, 0), (0, 3), (2, 1)] {
+        let txn = |step: &str| format!("{{:process 0 :type :ok :f :txn :value [[{step}]]}}\n");
+        let edn = txn(":w 4 1") + &txn(&format!(":r 4 {value}"));
+        assert_eq!(exit("jepsen-edn", &edn), Some(expected));
+        assert_eq!(
+            exit("plume", &format!("w(4,1,0,1)\nr(4,{value},0,2)\n")),
+            Some(expected)
+        );
+    }
+}

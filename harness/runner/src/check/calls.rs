@@ -249,9 +249,13 @@ pub fn needs_session_order(read: &Imported, model: BuiltIn) -> bool {
     let Content::Calls(calls) = &read.content else {
         return false;
     };
+    isolation::has_transactions(model) && has_unordered_sessions(read, calls)
+}
+
+/// Whether the calls of a process overlap because the history has no invocations.
+pub(super) fn has_unordered_sessions(read: &Imported, calls: &Calls) -> bool {
     let lacks_invocation = |call: &Call| call.events.1 == Some(call.events.0);
-    isolation::has_transactions(model)
-        && (read.format.has_only_sessions() || calls.calls.iter().any(lacks_invocation))
+    (read.format.has_only_sessions() || calls.calls.iter().any(lacks_invocation))
         && !isolation::has_serial_sessions(calls)
 }
 

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use splitbrain_checker::call::Calls;
-use splitbrain_checker::codec::{Content, Imported};
+use splitbrain_checker::call::{Call, Calls};
+use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{
@@ -14,6 +14,7 @@ use splitbrain_checker::model::{
 };
 use splitbrain_reports::results::ClaimVerdict;
 
+use super::calls::has_unordered_sessions;
 use super::counterexample::{bad_call, counterexample};
 use super::explanation::Explanation;
 use super::{JudgeOptions, Judged, observations};
@@ -107,6 +108,37 @@ pub(super) fn of_bank(read: &Imported, calls: &Calls, file: &Path, options: &Jud
     Ok(judged(calls, report, OWN_RULE, BuiltIn::Bank.into(), is_named))
 }
 
+/// The verdict on a history without invocations, given the verdict on the order of its file.
+fn from_file_order(verdict: Verdict, format: Format) -> Verdict {
+    match verdict {
+        Verdict::Invalid(_) => Verdict::Unknown(sessions_unchecked(format)),
+        other => other,
+    }
+}
+
+fn sessions_unchecked(format: Format) -> String {
+    let advice = if format.has_only_sessions() {
+        ""
+    } else {
+        "; record invocations"
+    };
+    format!(
+        "the ops are valid in some order, but not provably in the order of each process, because the history \
+         has no invocations{advice}"
+    )
+}
+
+/// The calls, one after another. A custom model may know only real time, so only a pass in this order proves that
+/// the order of each process is possible.
+fn in_file_order(calls: &[Call]) -> Vec<Call> {
+    let serial = |(at, call): (u64, &Call)| Call {
+        invoked_ns: 2 * at,
+        completed_ns: call.completed_ns.map(|_| 2 * at + 1),
+        ..call.clone()
+    };
+    (0..).zip(calls).map(serial).collect()
+}
+
 /// Checks calls with a checker from another crate.
 pub(super) fn by_custom(
     read: &Imported,
@@ -124,7 +156,13 @@ pub(super) fn by_custom(
     let exists = |call: &u32| (*call as usize) < calls.calls.len();
     // The run must still get its results and its report.
     let checked = catch_unwind(AssertUnwindSafe(|| {
-        checker.check(&calls.calls, &options.limits())
+        let check = |calls: &[Call]| checker.check(calls, &options.limits());
+        match check(&calls.calls) {
+            Ok(Verdict::Valid) if has_unordered_sessions(read, calls) => {
+                check(&in_file_order(&calls.calls)).map(|verdict| from_file_order(verdict, read.format))
+            }
+            checked => checked,
+        }
     }));
     let checked = checked.map_err(|_| {
         Failure::host(format!(
@@ -243,4 +281,21 @@ pub(super) fn of_excerpt(
     }
     judged.explanation = Some(Explanation::of_rule(kind, counts));
     judged
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_limit_in_the_order_of_the_file_keeps_its_reason() {
+        let verdict = from_file_order(Verdict::Unknown("time limit".to_owned()), Format::JepsenEdn);
+        assert!(matches!(verdict, Verdict::Unknown(why) if why == "time limit"));
+    }
+
+    #[test]
+    fn invocations_are_suggested_only_if_the_format_has_them() {
+        assert!(sessions_unchecked(Format::JepsenEdn).ends_with("record invocations"));
+        assert!(!sessions_unchecked(Format::Plume).contains("record invocations"));
+    }
 }
