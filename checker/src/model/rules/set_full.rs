@@ -42,7 +42,15 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     }
     let (parts, mut latencies_ns) = (Set::parts(whole.calls)?, Vec::new());
     for part in &parts {
+        let stable = latencies_ns.len();
         judge(whole, part, &mut findings, &mut latencies_ns)?;
+        if let Some(key) = &part.label
+            && latencies_ns.len() == stable
+            && (part.ops.iter()).any(|op| matches!(op.op, Op::Add(_)) && op.end_ns.is_some())
+        {
+            findings
+                .doubt(|| format!("no element of key {key} became stable; read each set after adding to it"));
+        }
     }
     latencies_ns.sort_unstable();
     match latencies_ns.len() {

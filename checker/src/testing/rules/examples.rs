@@ -439,3 +439,16 @@ fn a_duplicate_id_names_each_of_its_keys() {
             .ends_with("process 1 on key 1, process 2 on key 2")
     );
 }
+
+#[test]
+fn set_full_needs_a_stable_element_of_each_key() {
+    let add = |key: u32| ok(0, "add", &format!("5 :key {key}"));
+    let read = |key: u32| op(1, "read", &format!("nil :key {key}"), "ok", "[5]");
+    let first = add(1) + &read(1);
+    assert_eq!(verdict(BuiltIn::SetFull, &[&first, &add(2)]), "unknown");
+    assert_eq!(verdict(BuiltIn::SetFull, &[&first, &add(2), &read(2)]), "valid");
+    assert_eq!(
+        verdict(BuiltIn::SetFull, &[&first, &info(2, "add", "5 :key 2")]),
+        "valid"
+    );
+}
