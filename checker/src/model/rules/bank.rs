@@ -86,7 +86,8 @@ fn check_banks(whole: &Whole<'_, impl Source>, may_overdraw: bool) -> Result<Rul
         if certain.is_none() && bank.reads == 1 {
             findings.warn(ONE_READ);
         }
-        if bank.reads > 0 && !bank.has_accounts {
+        // A history without any read already has a warning.
+        if (bank.reads > 0 || banks.list.len() > 1) && !bank.has_accounts {
             findings.warn("no read of some bank returned an account, so its total was not checked");
         }
         let Some(total) = certain.or_else(|| bank.usual_total()) else {

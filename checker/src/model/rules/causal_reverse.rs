@@ -14,6 +14,10 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     for part in &parts {
         judge(whole, part, &mut findings)?;
     }
+    let mut ops = parts.iter().flat_map(|part| &part.ops);
+    if !ops.any(|op| matches!(&op.op, Op::Read(all) if !all.is_empty())) {
+        findings.warn("no read returned an element, so the order of additions was not checked");
+    }
     Ok(findings.report(parts.len()))
 }
 

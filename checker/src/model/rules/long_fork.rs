@@ -23,6 +23,10 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
     for part in &parts {
         judge(whole, part, &mut findings)?;
     }
+    let mut steps = (parts.iter().flat_map(|part| &part.ops)).flat_map(|op| op.op.iter());
+    if !steps.any(|step| matches!(*step, Step::Read(_, seen) if seen != 0)) {
+        findings.warn("no read returned a written value, so the order of writes was not checked");
+    }
     Ok(findings.report(parts.len()))
 }
 

@@ -411,8 +411,23 @@ fn an_impossible_empty_response_is_found_without_a_search() {
 fn a_history_that_cannot_violate_its_rule_has_a_warning() {
     let read = |value| op(1, "read", "nil", "ok", value).repeat(2);
     let polled = poll(1, "1 [[0 :a]]");
+    let bank = |key: u32| op(1, "read", &format!("nil :key {key}"), "ok", "{:a 0}").repeat(2);
+    let txn = |value: &str| {
+        ok(0, "txn", "[[:w 1 5]]") + &op(1, "txn", "[[:r 1 nil]]", "ok", &format!("[[:r 1 {value}]]"))
+    };
     for (model, weak, strong) in [
         (BuiltIn::Bank, read("{}"), read("{:a 0}")),
+        (
+            BuiltIn::Bank,
+            bank(1) + &info(2, "read", "nil :key 2"),
+            bank(1) + &bank(2),
+        ),
+        (
+            BuiltIn::CausalReverse,
+            ok(0, "add", "5") + &read("[]"),
+            ok(0, "add", "5") + &read("[5]"),
+        ),
+        (BuiltIn::LongFork, txn("nil"), txn("5")),
         (BuiltIn::Sequential, read("[1 [nil nil]]"), read("[1 [nil :a]]")),
         (
             BuiltIn::Kafka,
