@@ -37,6 +37,17 @@ fn report(model: BuiltIn, ops: &[&str]) -> RuleReport {
     check(calls, read.marks(), model, &Options::default()).unwrap()
 }
 
+/// Whether the history is rejected as input of the rule.
+fn is_rejected(model: BuiltIn, text: &str) -> bool {
+    let Ok(read) = read_bytes(text.as_bytes(), Format::JepsenEdn, "h") else {
+        return true;
+    };
+    let Content::Calls(calls) = &read.content else {
+        panic!("it has no header")
+    };
+    check_rule(calls, read.marks(), model, &Options::default()).is_err()
+}
+
 /// `valid`, `unknown` or the kind of the violation.
 fn verdict(model: BuiltIn, ops: &[&str]) -> &'static str {
     match report(model, ops).verdict {
@@ -465,5 +476,40 @@ fn set_full_needs_a_stable_element_of_each_key() {
     assert_eq!(
         verdict(BuiltIn::SetFull, &[&first, &info(2, "add", "5 :key 2")]),
         "valid"
+    );
+}
+
+#[test]
+fn a_watch_of_only_some_keys_is_rejected() {
+    let put = |key: u32| {
+        op(
+            0,
+            "put",
+            &format!("[nil {key} 7] :key {key}"),
+            "ok",
+            &format!("[{key} {key} 7]"),
+        )
+    };
+    let watch = |key: &str, events: &str| {
+        op(
+            1,
+            "watch",
+            &format!("1 :key {key}"),
+            "ok",
+            &format!("{events} :key {key}"),
+        )
+    };
+    let (puts, first, second, both) = (put(1) + &put(2), "[[1 1 7]]", "[[2 2 7]]", "[[1 1 7] [2 2 7]]");
+    let rejects = |ops: &[&str]| is_rejected(BuiltIn::Watch, &ops.concat());
+    assert!(rejects(&[&puts, &watch("2", second)]));
+    assert!(rejects(&[&puts, &watch(":low", first), &watch(":high", second)]));
+    assert!(rejects(&[&put(1), &watch("2", "[[:progress 1]]")]));
+    let after = |watches: String| verdict(BuiltIn::Watch, &[&puts, &watches]);
+    assert_eq!(after(watch("1", both)), "valid");
+    assert_eq!(after(watch(":a", both) + &watch(":b", both)), "valid");
+    assert_eq!(after(watch(":all", second)), "missed-change");
+    assert_eq!(
+        after(watch("1", "[[1 1 7] [2 2 7] [3 1 9]]")),
+        "unexpected-change"
     );
 }

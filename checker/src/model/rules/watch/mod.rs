@@ -12,10 +12,12 @@ mod events;
 mod revisions;
 mod timeline;
 
+use std::mem::discriminant;
+
 use rustc_hash::FxHashSet;
 
 use super::table::{OptionalCall, Table};
-use super::{Example, Findings, RuleReport, Source, Stop, Whole};
+use super::{Example, Findings, RuleReport, RuleVerdict, Source, Stop, Whole};
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use crate::model::lower::{BadCall, no_such};
@@ -47,7 +49,9 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
         ],
     );
     let (calls, mut watched) = (whole.calls, Watched::default());
+    let mut scopes = Scopes::default();
     calls.each(|at, call| {
+        scopes.note(at, call);
         let recorded = watched.record(whole, at, call, &mut findings);
         recorded.map_err(|why| BadCall::of(at, call, why))?;
         Ok(whole.budget.spend(watched.bytes())?)
@@ -61,7 +65,57 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     })?;
     (watched.delivery).check(&watched.timeline, whole.marks.has_finals(), &mut findings);
     watched.timeline.check(calls, &watched.keys, &mut findings);
-    Ok(findings.report(1))
+    let report = findings.report(1);
+    if let RuleVerdict::Invalid(violation) = &report.verdict
+        && NEED_COMPLETE_WATCHES.contains(&violation.kind)
+        && let Some(partial) = scopes.into_partial()
+    {
+        return Err(partial.into());
+    }
+    Ok(report)
+}
+
+/// The violations that a watch of only some keys can explain.
+const NEED_COMPLETE_WATCHES: [&str; 4] = [
+    "missed-change",
+    "premature-progress",
+    "missing-key",
+    "absent-key-deleted",
+];
+
+/// The values of the field `:key`. The rule ignores it, and assumes that every watch covers all changes.
+#[derive(Default)]
+struct Scopes {
+    /// The key of the first watch, and the error to report if that watch is partial.
+    first: Option<(Datum, BadCall)>,
+    watches_differ: bool,
+    updated: FxHashSet<Datum>,
+}
+
+impl Scopes {
+    fn note(&mut self, at: u32, call: &Call) {
+        let Some(key) = &call.key else { return };
+        match &*call.f {
+            "watch" => {
+                let (first, _) = self.first.get_or_insert_with(|| {
+                    let why = "a watch must cover all keys, but the ops differ in `:key`; check each key in its own file";
+                    (key.clone(), BadCall::of(at, call, why.to_owned()))
+                });
+                self.watches_differ |= *first != *key;
+            }
+            "put" | "delete" => _ = self.updated.insert(key.clone()),
+            _ => {}
+        }
+    }
+
+    /// The error for the first watch, if it may cover only some keys.
+    fn into_partial(self) -> Option<BadCall> {
+        let (key, error) = self.first?;
+        let is_updated = self.updated.contains(&key);
+        let is_excluded =
+            |other: &Datum| *other != key && (is_updated || discriminant(other) == discriminant(&key));
+        (self.watches_differ || self.updated.iter().any(is_excluded)).then_some(error)
+    }
 }
 
 /// The puts of one value under one key, or the deletes of one key.
