@@ -97,7 +97,8 @@ pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
             return Err(contradiction(&invocation(call), answer, FIX_EFFECT));
         }
         f if *answer == Datum::Bool(false)
-            && (matches!(f, "acquire" | "lock") || is_write(f) && call.argument != Datum::Nil) =>
+            && (matches!(f, "acquire" | "lock" | "broadcast")
+                || is_write(f) && call.argument != Datum::Nil) =>
         {
             return Err(contradiction(&invocation(call), answer, FIX_EFFECT));
         }

@@ -513,3 +513,15 @@ fn a_watch_of_only_some_keys_is_rejected() {
         "unexpected-change"
     );
 }
+
+#[test]
+fn a_broadcast_or_send_that_returns_false_is_rejected() {
+    for (model, f, value) in [
+        (BuiltIn::Broadcast, "broadcast", "5"),
+        (BuiltIn::Kafka, "send", "[[:send 1 :a]]"),
+    ] {
+        assert!(is_rejected(model, &op(0, f, value, "ok", "false")), "{f}");
+        assert!(!is_rejected(model, &op(0, f, value, "fail", "false")), "{f}");
+        assert!(!is_rejected(model, &op(0, f, value, "ok", "true")), "{f}");
+    }
+}

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use crate::call::{Call, Datum};
-use crate::model::lower::{no_such, wrong_value};
+use crate::model::lower::{no_such, reject_false, wrong_value};
 use crate::model::rules::numbered;
 
 pub(super) enum Step<'a> {
@@ -40,7 +40,8 @@ const EXPECTED: &str = "a list of [:send key value] and [:poll {key [[offset val
 /// and messages.
 pub(super) fn steps(call: &Call) -> Result<Vec<Step<'_>>, String> {
     match &*call.f {
-        "send" | "poll" | "txn" => {}
+        "poll" => {}
+        "send" | "txn" => reject_false(call)?,
         "assign" | "commit" | "subscribe" | "crash" | "debug-topic-partitions" => return Ok(Vec::new()),
         _ => {
             return Err(no_such(
