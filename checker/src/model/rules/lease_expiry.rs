@@ -283,7 +283,8 @@ impl Leases {
             }
             return false;
         }
-        if end_ns < due_ns {
+        // A renewal that began after this call revived the lease.
+        if (started_ns..due_ns).contains(&end_ns) {
             findings.found("early-expiry", || {
                 let reason = format!(
                     "{} found the lease expired at least {} ms early: its TTL of {} ms began no earlier than `{}` by {}",

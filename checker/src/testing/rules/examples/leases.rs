@@ -58,6 +58,10 @@ fn a_lease_lasts_for_its_ttl_after_each_renewal() {
             &[(1000, 1, "read", "false"), (1100, 1, "read", "true")],
             "revived-lease",
         ),
+        (
+            &[(2000, 1, "read", "false"), (2500, 1, "renew", "true")],
+            "revived-lease",
+        ),
     ] {
         assert_eq!(lease_verdict([&start, ops].concat()), expected, "{ops:?}");
     }
