@@ -2,6 +2,9 @@
 
 use super::Call;
 
+/// Smaller shifts result from equal timestamps, and are below the resolution of a lease.
+const SHIFT_MIN_NS: u64 = 1_000_000;
+
 /// The annotated events of a file, by index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Marks {
@@ -9,6 +12,8 @@ pub struct Marks {
     finals: Vec<u64>,
     /// Those with `:seek-to-beginning? true`: assignments of logs that are then read from their beginning.
     seeks: Vec<u64>,
+    /// See [`Self::shift_ns`].
+    shift_ns: u64,
 }
 
 impl Marks {
@@ -16,6 +21,18 @@ impl Marks {
     pub(crate) fn note(&mut self, event: u64, is_final: bool, seeks_to_beginning: bool) {
         self.finals.extend(is_final.then_some(event));
         self.seeks.extend(seeks_to_beginning.then_some(event));
+    }
+
+    /// Records how far the time of an event was advanced to follow the order of the file.
+    pub(crate) fn note_shift(&mut self, shift_ns: u64) {
+        if shift_ns > SHIFT_MIN_NS {
+            self.shift_ns = self.shift_ns.max(shift_ns);
+        }
+    }
+
+    /// The greatest such shift, which bounds the error of a measured duration.
+    pub(crate) fn shift_ns(&self) -> u64 {
+        self.shift_ns
     }
 
     /// Whether any call is marked as final.

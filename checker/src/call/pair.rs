@@ -48,6 +48,8 @@ pub(crate) struct CallsBuilder {
     latest_ns: u64,
     /// The first event whose time is earlier than that of a previous one.
     overtaken: Option<u64>,
+    /// The greatest difference between an adjusted and a recorded time.
+    shift_ns: u64,
     /// Whether calls have a key, once one has been seen.
     keyed: Option<bool>,
 }
@@ -146,6 +148,11 @@ impl CallsBuilder {
         self.overtaken
     }
 
+    /// The greatest difference between an adjusted and a recorded time.
+    pub(crate) fn shift_ns(&self) -> u64 {
+        self.shift_ns
+    }
+
     /// Whether the history has no invocations, so that each operation may have begun at any time before its completion.
     pub(crate) fn has_no_invocations(&self) -> bool {
         self.not_invoked.is_some()
@@ -178,6 +185,7 @@ impl CallsBuilder {
         } else {
             self.last_ns = now.max(self.last_ns.saturating_add(1));
         }
+        self.shift_ns = self.shift_ns.max(self.last_ns - now);
         Ok(self.last_ns)
     }
 

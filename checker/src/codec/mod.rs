@@ -407,6 +407,7 @@ impl Collector {
         let overtaken = self.builder.overtaken().map(|event| self.line_of(event));
         self.warnings
             .extend(overtaken.map(|line| Warning::Overtaken { line }));
+        self.marks.note_shift(self.builder.shift_ns());
         let mut notes = Vec::new();
         if self.builder.has_no_invocations() {
             let note = "the history has no invocations: only ops of the same process are ordered";

@@ -202,6 +202,18 @@ fn an_export_reports_the_loss_of_versions() {
 }
 
 #[test]
+fn an_export_reports_adjusted_times() {
+    for (start_ns, is_lost) in [(1_000_000, true), (9_000_000, false)] {
+        let text = format!(
+            "{{:process 1 :type :invoke :f :read :time 5000000}} {{:process 0 :type :invoke :f :read :time {start_ns}}}
+             {{:process 0 :type :ok :f :read :value 4 :time 10000000}}"
+        );
+        let (_, losses) = round_trip(&text, Format::JepsenEdn, Format::JepsenEdn);
+        assert_eq!(losses.contains("the original times"), is_lost, "{losses}");
+    }
+}
+
+#[test]
 fn sessions_are_exported_without_invocations() {
     let (back, losses) = round_trip("w(4,1,0,1)\nr(4,1,0,2)\n", Format::Plume, Format::JepsenEdn);
     assert!(back.notes[0].contains("no invocations"), "{:?}", back.notes);

@@ -69,6 +69,14 @@ pub(super) fn of_file(read: &Imported, keeps_marks: bool) -> Vec<Loss> {
     losses([
         ("the versions", read.versions_of_calls.iter().flatten().count()),
         (
+            "the original times",
+            if read.marks.shift_ns() > 0 {
+                calls.calls.len()
+            } else {
+                0
+            },
+        ),
+        (
             "the fields `:final?` and `:seek-to-beginning?`",
             if keeps_marks { 0 } else { marked },
         ),

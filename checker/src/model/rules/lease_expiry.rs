@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use super::table::Objects;
-use super::{Example, Findings, RuleReport, Source, Stop, Whole};
+use super::{Example, Findings, RuleReport, Source, Stop, UNSORTED, Whole};
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use crate::model::lower::{BadCall, answer, no_such, wrong_value};
@@ -41,6 +41,7 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
         &["early-expiry", "revived-lease", "late-expiry", "unexpected-lease"],
     );
     let (calls, mut leases, mut updates) = (whole.calls, Leases::default(), 0);
+    leases.shift_ns = whole.marks.shift_ns();
     calls.each(|at, call| {
         let recorded = leases.record(at, call, &mut findings);
         recorded.map_err(|why| BadCall::of(at, call, why))?;
@@ -157,10 +158,12 @@ impl Term {
         }
     }
 
-    fn available_ns(&self, from_ns: u64, until_ns: u64) -> u64 {
+    /// The least availability in this interval, if each grant may have been placed up to `shift_ns` too late.
+    fn available_ns(&self, from_ns: u64, until_ns: u64, shift_ns: u64) -> u64 {
         let grants = &self.grants[self.grants.partition_point(|grant| grant.0 < from_ns)..];
-        match grants[..grants.partition_point(|grant| grant.0 <= until_ns)] {
-            [first, .., last] => last.1 - first.1,
+        let count = grants.partition_point(|grant| grant.0 <= until_ns);
+        match grants[..count] {
+            [first, .., last] => (last.1 - first.1).saturating_sub(shift_ns.saturating_mul(count as u64)),
             _ => 0,
         }
     }
@@ -184,6 +187,8 @@ struct Leases {
     terms: BTreeMap<Option<i64>, Term>,
     /// The least TTL that a server chose below the requested one. An indeterminate grant may have received it too.
     shortened_ns: Option<u64>,
+    /// How much later than its timestamp an event may have been placed.
+    shift_ns: u64,
 }
 
 impl Leases {
@@ -284,12 +289,16 @@ impl Leases {
             return false;
         }
         // A renewal that began after this call revived the lease.
-        if (started_ns..due_ns).contains(&end_ns) {
+        let is_early = (started_ns..due_ns).contains(&end_ns);
+        if is_early && due_ns - end_ns <= self.shift_ns {
+            findings.doubt(|| UNSORTED.to_owned());
+        }
+        if is_early && due_ns - end_ns > self.shift_ns {
             findings.found("early-expiry", || {
                 let reason = format!(
                     "{} found the lease expired at least {} ms early: its TTL of {} ms began no earlier than `{}` by {}",
                     calls.who(at),
-                    (due_ns - end_ns) / NS_PER_MS,
+                    (due_ns - end_ns - self.shift_ns) / NS_PER_MS,
                     ttl_ns.unwrap_or_default() / NS_PER_MS,
                     calls.call(started).f,
                     calls.who(started),
@@ -337,10 +346,15 @@ impl Leases {
             format!("{who} found a lease of {ttl_ms} ms still held {age_ms} ms after it was last extended")
         };
         // Without a response, the TTL may be longer than the requested one.
-        let is_late = |term: &Term| {
-            grant.granted_ns.is_some() && term.available_ns(extended_ns, call.invoked_ns) > limit_ns
+        let is_late = |shift_ns: u64| {
+            let is_available =
+                |term: &Term| term.available_ns(extended_ns, call.invoked_ns, shift_ns) > limit_ns;
+            grant.granted_ns.is_some() && self.terms.values().any(is_available)
         };
-        if self.terms.values().any(is_late) {
+        if is_late(0) {
+            if !is_late(self.shift_ns) {
+                return findings.doubt(|| UNSORTED.to_owned());
+            }
             return findings.found("late-expiry", || {
                 let limit_ms = limit_ns / NS_PER_MS;
                 let reason = format!(

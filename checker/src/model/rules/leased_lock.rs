@@ -14,7 +14,7 @@ use rustc_hash::FxHashMap;
 
 use super::growing::{Given, Growing};
 use super::table::Objects;
-use super::{Example, Findings, RuleReport, Source, Stop, Whole};
+use super::{Example, Findings, RuleReport, Source, Stop, UNSORTED, Whole};
 use crate::call::{Call, Datum, Process};
 use crate::history::Outcome;
 use crate::model::lower::{BadCall, answer, int, may_have_happened, no_such};
@@ -63,7 +63,10 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
         }
         Ok(whole.budget.spend(0)?)
     })?;
-    locks.list.iter_mut().for_each(|(_, lock)| lock.floors.finish());
+    for (_, lock) in &mut locks.list {
+        lock.floors.finish();
+        lock.shift_ns = whole.marks.shift_ns();
+    }
     calls.each(|at, call| {
         let lock = locks.entry(&call.key);
         if &*call.f == "write" && may_have_happened(call) {
@@ -136,6 +139,8 @@ impl Floors {
 #[derive(Default)]
 struct Lock {
     floors: Floors,
+    /// How much later than its timestamp an event may have been placed.
+    shift_ns: u64,
     /// The number of operations so far.
     ops: usize,
     tokens: Growing,
@@ -153,6 +158,8 @@ struct Lock {
     held: Option<(u64, u32)>,
     /// The same if the releases that returned `false` had no effect.
     possibly_held_ns: u64,
+    /// The same as `held` if the adjusted times are exact.
+    apparently_held_ns: u64,
     /// The position and the token of the last acquisition of each process.
     last: FxHashMap<Process, (u32, i64)>,
     /// The last write of each value, and the acquisition before it.
@@ -309,6 +316,8 @@ impl Lock {
                         fact() + ", and without timestamps its lease cannot be checked; record `:time` in nanoseconds"
                     }),
                 }
+            } else if end_ns < self.apparently_held_ns {
+                findings.doubt(|| UNSORTED.to_owned());
             } else if end_ns < self.possibly_held_ns {
                 findings.doubt(|| {
                     format!(
@@ -332,7 +341,10 @@ impl Lock {
                 release.map_or(u64::MAX, |(start_ns, ..)| start_ns).min(expiry_ns)
             };
             self.possibly_held_ns = self.possibly_held_ns.max(until_ns(false));
-            self.held = self.held.max(Some((until_ns(true), at)));
+            self.apparently_held_ns = self.apparently_held_ns.max(until_ns(true));
+            // Only the expiry depends on timestamps. The order of the file determines when a release began.
+            let certain_ns = until_ns(true).min(expiry_ns.saturating_sub(self.shift_ns));
+            self.held = self.held.max(Some((certain_ns, at)));
         }
     }
 }

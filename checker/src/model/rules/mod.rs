@@ -54,6 +54,9 @@ use crate::call::{Calls, Datum, Marks};
 use crate::consistency::Consistency;
 use crate::linearizable::Options;
 
+/// The reason for an unknown verdict if a violation depends on times that were adjusted.
+const UNSORTED: &str = "a lease may have had the wrong duration, but the timestamps are not monotonic; sort the events by `:time`";
+
 /// The result of checking a history against a rule. Calls are identified by their positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleReport {

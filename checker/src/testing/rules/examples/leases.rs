@@ -181,3 +181,39 @@ fn a_holder_does_not_overwrite_a_later_increment() {
     assert_eq!(lock(&[&info(0, "write", "5"), &ok(1, "write", "5")]), "valid");
     assert_eq!(lock(&[&read("nil"), &ok(1, "write", "0")]), "valid");
 }
+
+#[test]
+fn an_adjusted_timestamp_does_not_shorten_a_lease() {
+    // The first event is out of order, so the later ones are placed after it.
+    let shifted = |model, shift_ms: u64, text: String, times_ms: &[u64]| {
+        let mut timed = format!(
+            "{{:time {} :process :nemesis :type :info :f :start}}\n",
+            shift_ms * 1_000_000
+        );
+        for (ms, line) in times_ms.iter().zip(text.lines()) {
+            writeln!(timed, "{{:time {} {}", ms * 1_000_000, &line[1..]).unwrap();
+        }
+        verdict(model, &[&timed])
+    };
+    let lease = || ok(0, "grant", "1000") + &op(1, "read", "nil", "ok", "false");
+    let lock = || op(0, "acquire", "1000", "ok", "1") + &op(1, "acquire", "1000", "ok", "2");
+    let (expired, held) = (&[0, 1, 1100, 1101], &[0, 1, 100, 101]);
+    assert_eq!(shifted(BuiltIn::LeaseExpiry, 500, lease(), expired), "unknown");
+    assert_eq!(shifted(BuiltIn::LeaseExpiry, 5, lease(), held), "early-expiry");
+    assert_eq!(shifted(BuiltIn::LeasedLock, 500, lock(), expired), "unknown");
+    assert_eq!(shifted(BuiltIn::LeasedLock, 5, lock(), held), "held-twice");
+    let released = lock() + &ok(0, "release", "1");
+    assert_eq!(
+        shifted(BuiltIn::LeasedLock, 2, released, &[0, 1, 99, 100, 101, 102]),
+        "held-twice"
+    );
+    // One leader grants a lease every 100 ms, and the first is still held after 10 s.
+    let grant = |key: u32| op(0, "grant", &format!("1000 :key {key}"), "ok", "1000");
+    let late = (0..100).map(grant).collect::<Vec<_>>().concat() + &op(1, "read", "nil :key 0", "ok", "true");
+    let times_ms: Vec<u64> = (0..=100).flat_map(|at| [100 * at, 100 * at + 1]).collect();
+    assert_eq!(
+        shifted(BuiltIn::LeaseExpiry, 2, late.clone(), &times_ms),
+        "late-expiry"
+    );
+    assert_eq!(shifted(BuiltIn::LeaseExpiry, 50, late, &times_ms), "unknown");
+}
