@@ -4,6 +4,7 @@ use splitbrain_reports::results::{RunVerdict, SystemError};
 
 use super::Report;
 use crate::campaign::findings::FailOn;
+use crate::campaign::plan::Unit;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output::plural;
@@ -56,8 +57,12 @@ impl Report {
             )
         });
         [
-            Vec::from_iter(self.too_little_tested().filter(|_| self.lost_units > 0)),
+            Vec::from_iter(
+                self.too_little_tested()
+                    .filter(|_| self.lost_units > 0 || !self.incomplete_units.is_empty()),
+            ),
             self.findings.night.doubts(),
+            Vec::from_iter(self.too_many_incomplete()),
             Vec::from_iter(self.unfinished.iter().map(|why| {
                 format!(
                     "these results are not current: {}",
@@ -102,7 +107,8 @@ impl Report {
             || !self.unconfirmed.is_empty()
             || self.unfinished.is_some()
             || self.too_little_tested().is_some()
-            || fail_on == FailOn::Unknown && !night.doubts().is_empty();
+            || fail_on == FailOn::Unknown
+                && (!night.doubts().is_empty() || self.too_many_incomplete().is_some());
         let errors = self.errors.iter().map(|_| RunVerdict::HarnessError);
         let all = of_bugs
             .chain(errors)
@@ -116,6 +122,31 @@ impl Report {
         self.bugs.iter().any(|bug| bug.units.contains(unit))
     }
 
+    /// Applies the threshold for runs without a verdict to those whose findings hide that they lack evidence.
+    fn too_many_incomplete(&self) -> Option<String> {
+        let (night, incomplete) = (&self.findings.night, self.incomplete_units.len() as u64);
+        let (clean, percent_max) = (night.clean(), night.plan.header.thresholds.unknown_percent_max);
+        let count = clean.unknown + incomplete;
+        (incomplete > 0 && count * 100 > clean.finished() * u64::from(percent_max)).then(|| {
+            format!(
+                "{count} of {} lacked evidence, including {incomplete} with a finding; the limit is {percent_max} %",
+                plural(clean.finished(), "finished run")
+            )
+        })
+    }
+
+    /// A system for which all units that have a verdict lack evidence.
+    fn incomplete_system(&self) -> Option<&str> {
+        let records = self.findings.night.clean_records();
+        let units = records
+            .filter(|(_, it)| it.verdict != RunVerdict::Unknown)
+            .map(|(unit, _)| unit);
+        let (incomplete, complete): (Vec<&Unit>, Vec<&Unit>) =
+            units.partition(|it| self.incomplete_units.contains(&it.id));
+        let mut systems = incomplete.into_iter().map(|it| it.system.as_str());
+        systems.find(|system| complete.iter().all(|it| it.system != *system))
+    }
+
     /// Why the nightly run tested too little for any gate, if it did.
     pub(in crate::campaign) fn too_little_tested(&self) -> Option<String> {
         let night = &self.findings.night;
@@ -124,7 +155,11 @@ impl Report {
         if let Some(subject) = night.untested().iter().find(|it| !it.planted) {
             return Some(format!("no run of {} has a verdict", subject.name));
         }
-        let (finished, conclusive) = (clean.finished(), clean.finished() - clean.unknown);
+        if let Some(system) = self.incomplete_system() {
+            return Some(format!("no run of {system} has enough evidence"));
+        }
+        let unknown = clean.unknown + self.incomplete_units.len() as u64;
+        let (finished, conclusive) = (clean.finished(), clean.finished() - unknown);
         let finished_min = u64::from(thresholds.finished_percent_min);
         let is_allowed = finished * 100 >= clean.units * finished_min;
         if self.lost_units > 0 && !is_allowed {
@@ -135,7 +170,7 @@ impl Report {
         }
         let has_run = is_allowed || finished * 100 > clean.units * TESTED_PERCENT_MIN;
         let unknown_max = (100 - TESTED_PERCENT_MIN).max(thresholds.unknown_percent_max.into());
-        let is_enough = has_run && clean.unknown * 100 <= finished * unknown_max;
+        let is_enough = has_run && unknown * 100 <= finished * unknown_max;
         (!is_enough || night.plan.units.is_empty()).then(|| {
             format!(
                 "only {conclusive} of {} have a result",

@@ -18,6 +18,7 @@ use super::folder::CampaignFolder;
 use super::known_issues::KnownIssues;
 use super::night::Night;
 use super::nights::Nights;
+use super::outputs::title;
 use super::partition::Partition;
 use super::setup::Setup;
 use super::tracker::{Bug, Event, Ledger, State};
@@ -40,6 +41,8 @@ pub struct Report {
     pub(super) unconfirmed: Vec<String>,
     /// The units that a shard should have run, and did not even skip for lack of time.
     lost_units: u64,
+    /// The IDs of the units that lack evidence, although they have the verdict of their findings.
+    incomplete_units: BTreeSet<String>,
     /// The failures of the harness or the host in units that also have findings.
     pub(super) errors: Vec<String>,
     /// What needs attention in the file of known issues or in the regression tests.
@@ -73,6 +76,7 @@ impl From<Findings> for Report {
             bug_verdicts: Vec::new(),
             unconfirmed: Vec::new(),
             lost_units: 0,
+            incomplete_units: BTreeSet::new(),
             errors: Vec::new(),
             notes: Vec::new(),
         }
@@ -236,6 +240,7 @@ impl Report {
 
     fn add_events(&mut self, events: &[Event]) {
         let (mut warnings, mut skipped) = (BTreeSet::new(), BTreeSet::new());
+        let mut gaps: BTreeMap<&String, &String> = BTreeMap::new();
         for event in events {
             match event {
                 Event::Error(error) => self.errors.push(format!("harness error: {error}")),
@@ -246,7 +251,22 @@ impl Report {
                         .push(format!("{summary}; see {} of this campaign run", run.display()));
                 }
                 Event::OverBudget(units) => skipped.extend(units),
+                Event::Gap { unit, detail } => gaps.extend([(unit, detail)]),
                 _ => {}
+            }
+        }
+        for (unit, record) in self.findings.night.clean_records() {
+            if let Some(detail) = gaps
+                .get(&unit.id)
+                .filter(|_| record.verdict > RunVerdict::Unknown)
+            {
+                if self.incomplete_units.is_empty() {
+                    self.notes.push(format!(
+                        "a run with a finding also lacks evidence ({}): {detail}",
+                        title(unit)
+                    ));
+                }
+                self.incomplete_units.insert(unit.id.clone());
             }
         }
         // Earlier releases recorded neither builds nor the units that they skipped.

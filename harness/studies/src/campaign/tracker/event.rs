@@ -28,6 +28,11 @@ pub(crate) enum Event {
     Replayed(Replayed),
     /// A failure of the harness or the host in a unit whose verdict is that of its findings.
     Error(String),
+    /// The evidence that a unit lacks, although it has the verdict of its findings.
+    Gap {
+        unit: String,
+        detail: String,
+    },
     /// A finding that is not confirmed, in a run that is not a unit.
     Unconfirmed {
         summary: String,

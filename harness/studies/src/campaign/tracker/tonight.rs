@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use splitbrain_reports::assessment::{FindingKind, Gap};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::bug::Bug;
@@ -97,6 +98,10 @@ impl<'a> Tonight<'a> {
         }
         for error in &results.assessment.errors {
             Event::Error(format!("{}: {error}", title(unit))).store(self.directory)?;
+        }
+        if let Some(gap) = hidden_gap(results).filter(|_| !unit.is_search) {
+            let (unit, detail) = (unit.id.clone(), gap.detail.clone());
+            Event::Gap { unit, detail }.store(self.directory)?;
         }
         match unit.is_search {
             true => self.add_hunt(unit),
@@ -273,6 +278,18 @@ impl<'a> Tonight<'a> {
     pub(super) fn lock_place(&self, bug: &str) -> usize {
         self.plan.units.len() + usize::from_str_radix(bug.get(..7).unwrap_or_default(), 16).unwrap_or(0)
     }
+}
+
+/// The first gap of a run whose findings hide that it tested too little. A crash, a violation or lost service explains
+/// the gaps of its run, unless no request succeeded. A run of test commands alone sends none.
+pub(super) fn hidden_gap(results: &RunResults) -> Option<&Gap> {
+    let is_explained = results
+        .assessment
+        .confirmed()
+        .any(|it| it.kind != FindingKind::Assertion);
+    let has_served = results.ops.ok > 0 || results.ops.total == 0 && results.load_seconds > 0.0;
+    let is_hidden = results.verdict > RunVerdict::Unknown && !(is_explained && has_served);
+    results.assessment.gaps.first().filter(|_| is_hidden)
 }
 
 /// The exit code of the signal that interrupted a phase, if one did.

@@ -1,6 +1,9 @@
 //! What fails the gate, and how it is reported.
 
+use splitbrain_reports::assessment::Gap;
+
 use super::*;
+use crate::campaign::tracker::tonight::hidden_gap;
 use crate::samples;
 
 #[test]
@@ -192,4 +195,52 @@ fn a_run_with_a_confirmed_crash_is_listed_as_a_crash() {
     let records = vec![Some(record), None];
     let report = Report::from(Findings::of_night(Night { plan, records }, None));
     assert!(report.markdown(10_000).contains("| node crashed |"));
+}
+
+#[test]
+fn a_finding_explains_a_gap_unless_it_is_an_assertion_or_no_request_succeeded() {
+    let is_hidden = |at: usize, ok| {
+        let mut results = samples::run(&samples::findings()[at..=at]);
+        assert!(hidden_gap(&results).is_none());
+        results.ops.ok = ok;
+        results
+            .assessment
+            .gaps
+            .push(Gap::new("reads", "no read succeeded", None));
+        hidden_gap(&results).is_some()
+    };
+    assert_eq!(
+        [0, 1, 2, 3].map(|at| is_hidden(at, 9)),
+        [false, true, false, false]
+    );
+    assert!(is_hidden(3, 0));
+}
+
+#[test]
+fn a_known_issue_does_not_hide_that_its_runs_lack_evidence() {
+    let line = Symptom::of_finding(&samples::findings()[1]);
+    let mut story = Story::default();
+    story
+        .on("a")
+        .fail(0, &line, "")
+        .fail(1, &line, "")
+        .fail(2, &line, "");
+    let file = format!("[[issue]]\nid = '{}'\nlink = 'T-1'", story.report("").bugs[0].id);
+    let exits = |story: &Story| {
+        [FailOn::Unknown, FailOn::Violation].map(|gate| story.report(&file).exit(gate).unwrap())
+    };
+    assert_eq!(exits(&story), [Exit::Pass; 2]);
+    for (place, exit) in [(0, Exit::Pass), (1, Exit::Unknown), (2, Exit::Unknown)] {
+        let (night, events) = &mut story.nights[0];
+        let (unit, detail) = (night.plan.units[place].id.clone(), "no read succeeded".to_owned());
+        events.push(Event::Gap { unit, detail });
+        assert_eq!(exits(&story), [Exit::Unknown, exit]);
+    }
+    assert!(
+        story
+            .report(&file)
+            .notes
+            .iter()
+            .any(|it| it.ends_with("no read succeeded"))
+    );
 }
