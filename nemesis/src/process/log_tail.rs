@@ -32,13 +32,16 @@ impl Lengths {
         }
     }
 
-    /// The last lines that were written to stderr since then, or to stdout if there are none.
+    /// The last lines that were written to stderr since then, or to stdout if there are none. A `[FATAL]` line of
+    /// stdout precedes those of stderr if they name no reason. Other markers also occur in handled errors.
     pub(super) fn last_lines(&self, logs: &LogFiles) -> Vec<String> {
         let lines = last_lines(&logs.stderr, self.stderr, TAIL_LINES);
-        match lines.is_empty() {
-            true => last_lines(&logs.stdout, self.stdout, TAIL_LINES),
-            false => lines,
+        if lines.is_empty() {
+            return last_lines(&logs.stdout, self.stdout, TAIL_LINES);
         }
+        let mut reason = last_lines(&logs.stdout, self.stdout, 1);
+        reason.retain(|line| line.contains("[FATAL]") && fatal_line(&lines).is_none());
+        [reason, lines].concat()
     }
 }
 
@@ -114,7 +117,7 @@ fn select_lines(text: &str, count: usize) -> Vec<String> {
 }
 
 /// What the runtimes of Rust, Go, Java, Erlang and C, and common servers, write when a process aborts.
-const FATAL: [&str; 12] = [
+const FATAL: [&str; 14] = [
     "panicked at",
     "panic: ",
     "fatal error: ",
@@ -124,6 +127,9 @@ const FATAL: [&str; 12] = [
     "terminate called",
     "Assertion ",
     "ASSERTION FAILED",
+    // Redis and Valkey name the expression on the line after the previous marker.
+    "' is not true",
+    "] Check failed: ",
     "PANIC: ",
     "Fatal assertion",
     "[FATAL]",
@@ -287,5 +293,39 @@ mod tests {
         let log = tempfile::NamedTempFile::new().unwrap();
         fs::write(&log, format!("old\nfirst\n{}\n", "x".repeat(100_000))).unwrap();
         assert_eq!(all_lines(log.path(), 4)[0], "first");
+    }
+
+    #[test]
+    fn a_failed_check_is_found_before_a_long_report() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        for reason in [
+            "# ==> db.c:5 'n > 0' is not true",
+            "F0131 7 db.cc:5] Check failed: n > 0",
+        ] {
+            let report = "used_memory:1\n".repeat(50);
+            fs::write(&log, format!("=== ASSERTION FAILED ===\n{reason}\n{report}")).unwrap();
+            assert_eq!(
+                fatal_message(&last_lines(log.path(), 0, 20)).as_deref(),
+                Some(reason)
+            );
+        }
+    }
+
+    #[test]
+    fn stdout_adds_only_a_fatal_line_and_only_if_stderr_has_no_reason() {
+        let directory = tempfile::tempdir().unwrap();
+        let logs = LogFiles {
+            stdout: directory.path().join("stdout"),
+            stderr: directory.path().join("stderr"),
+        };
+        for (stdout, stderr, expected) in [
+            ("[FATAL] no log\nbye", "a warning", "[FATAL] no log|a warning"),
+            ("[FATAL] no log", "panic: nil", "panic: nil"),
+            ("Caused by: a timeout", "a warning", "a warning"),
+        ] {
+            fs::write(&logs.stdout, stdout).unwrap();
+            fs::write(&logs.stderr, stderr).unwrap();
+            assert_eq!(Lengths::default().last_lines(&logs).join("|"), expected);
+        }
     }
 }

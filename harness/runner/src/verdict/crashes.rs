@@ -36,16 +36,51 @@ fn identity(node: &EndedNode, directories: &[PathBuf]) -> String {
         .iter()
         .find_map(|verb| node.how.find(verb));
     let how = &node.how[verb.unwrap_or(node.node.len()).min(node.how.len())..];
-    let Some(message) = fatal_message(&node.last_lines).or_else(|| final_error(&node.last_lines)) else {
+    let Some(message) = crash_message(&node.last_lines).or_else(|| go_fatal(how, &node.last_lines)) else {
         return how.to_owned();
     };
     let message = output::without_path_delimiters(&message, directories);
     format!("{how}: {}", output::normalized(&message))
 }
 
+/// The message of a crash. An arbitrary last line does not count, because it would split one bug into many.
+fn crash_message(lines: &[String]) -> Option<String> {
+    fatal_message(lines)
+        .or_else(|| final_error(lines))
+        .or_else(|| error_with_details(lines))
+}
+
+/// An uncaught exception of Node.js, which its properties and the version follow, or an error of Rust with its cause.
+fn error_with_details(lines: &[String]) -> Option<String> {
+    let is_detail = |line: &String| {
+        [" ", "}", "Node.js v", "Caused by:", "Stack backtrace:"]
+            .iter()
+            .any(|it| line.starts_with(it))
+    };
+    let at = lines.iter().rposition(|line| !is_detail(line))?;
+    let (error, details) = (&lines[at], &lines[at + 1..]);
+    let is_error = error.split([' ', ':']).next()?.ends_with("Error");
+    let message = match details {
+        [heading, cause, ..] if heading == "Caused by:" && cause.starts_with(' ') => {
+            format!("{error}: {}", cause.trim())
+        }
+        [heading, ..] if heading == "Caused by:" || heading == "Stack backtrace:" => error.clone(),
+        [.., last] if last.starts_with("Node.js v") => error.clone(),
+        _ => return None,
+    };
+    is_error.then_some(message)
+}
+
+/// The line of Go's `log.Fatal`, which has no level. It begins with the date and the time, and exit status 1 follows.
+fn go_fatal(how: &str, lines: &[String]) -> Option<String> {
+    let last = lines.last().filter(|_| how == "exited with status 1")?;
+    let shape = last.replace(|c: char| c.is_ascii_digit(), "0");
+    shape.starts_with("0000/00/00 00:00:00").then(|| last.clone())
+}
+
 /// The innermost frame of a stack trace, as `DIRECTORY/FILE:LINE`. It distinguishes crashes with a generic message.
 fn location(lines: &[String]) -> Option<String> {
-    let message = fatal_message(lines).or_else(|| final_error(lines))?;
+    let message = crash_message(lines)?;
     // The directories above these two differ between checkouts.
     let name = |path: &str| path[path.rmatch_indices('/').nth(1).map_or(0, |(at, _)| at + 1)..].to_owned();
     let start = lines
@@ -166,5 +201,36 @@ mod tests {
             ]
         );
         assert!(findings[0].summary.contains("n3"));
+    }
+
+    #[test]
+    fn the_errors_of_runtimes_identify_a_crash_but_an_incidental_line_does_not() {
+        for (status, output, expected) in [
+            (
+                1,
+                "TypeError: no log\n  code: 3\n}\nNode.js v22.1.0",
+                ": TypeError: no log",
+            ),
+            (
+                1,
+                "Error: cannot open\nCaused by:\n    no log",
+                ": Error: cannot open: no log",
+            ),
+            (1, "Error: cannot open\nCaused by:", ": Error: cannot open"),
+            (1, "2026/01/31 03:00:12 no log", ": N/N/N no log"),
+            (2, "2026/01/31 03:00:12 elected", ""),
+            (1, "Error: a timeout\n  retrying", ""),
+            (1, "INFO elected", ""),
+        ] {
+            let node = EndedNode {
+                node: "n1".to_owned(),
+                how: format!("n1 exited with status {status}"),
+                last_lines: output.lines().map(str::to_owned).collect(),
+            };
+            assert_eq!(
+                identity(&node, &[]),
+                format!("exited with status {status}{expected}")
+            );
+        }
     }
 }
