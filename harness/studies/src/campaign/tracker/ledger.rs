@@ -303,8 +303,9 @@ impl Ledger {
         (bug.runs, bug.tonight.runs) = (bug.runs + 1, bug.tonight.runs + 1);
         bug.tonight.units.extend(unit.map(|it| it.id.clone()));
         let is_other_test = test.is_some_and(|test| bug.tests.insert(test));
-        // Another known bug may have kept all tests of a target from passing.
-        if is_other_test && last_good.is_some() || is_other_target && self.targets.has_changed(target) {
+        // Another known bug may have kept all tests of a target from passing. A replay may be its first test.
+        let is_new_or_changed = !self.tested.contains(&target) || self.targets.has_changed(target);
+        if is_other_test && last_good.is_some() || is_other_target && is_new_or_changed {
             let test = unit.map_or_else(|| "a replay or a repetition".to_owned(), Unit::conditions);
             bug.spread_to(test + &seen.found.reproducer.target.suffix(), context.name);
         }

@@ -196,3 +196,25 @@ fn the_dashboard_names_a_target_after_its_replacement_unless_it_is_the_only_one(
     story.on_targets(&[("/1/lts", "l1"), ("/2/dev", "d2")]);
     assert_eq!(oldest(&story), ["raft (server=/1/lts)", "raft (server=/2/dev)"]);
 }
+
+#[test]
+fn a_known_bug_fails_the_gate_once_if_a_replay_shows_it_on_a_new_target() {
+    let mut story = with_two_settings();
+    for exit in [Exit::Violation, Exit::Pass] {
+        story
+            .on_targets(&[("durable", "a"), ("safe", "a")])
+            .fail(0, &Symptom::Updates, "kill");
+        let (night, events) = story.nights.last_mut().unwrap();
+        night.records[0] = Some(synthetic::record(
+            &night.plan,
+            &night.plan.units[0],
+            RunVerdict::Pass,
+            "",
+        ));
+        let Some(Event::Found(found)) = events.last_mut() else {
+            panic!()
+        };
+        found.unit = None;
+        story.expect(&[State::Open], exit);
+    }
+}
