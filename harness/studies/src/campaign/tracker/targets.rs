@@ -76,7 +76,8 @@ impl Targets {
             let (known, build) = (&mut self.known[id.0], builds.of(&new.target));
             known.is_replacement |= known.target != new.target;
             known.target.clone_from(&new.target);
-            if known.builds.last() != Some(&build) {
+            // A nightly run in which no shard started has no builds, and must not displace the previous one.
+            if build != Build::default() && known.builds.last() != Some(&build) {
                 known.builds = known.builds.pop().into_iter().chain([build]).collect();
             }
             self.planned.push(id);
@@ -122,15 +123,9 @@ impl Targets {
 
     /// Whether a target ever had another build, path or release. Earlier releases recorded no builds.
     pub(super) fn has_changed(&self, id: TargetId) -> bool {
-        self.known.get(id.0).is_some_and(|it| {
-            it.is_replacement
-                || it
-                    .builds
-                    .iter()
-                    .filter(|build| **build != Build::default())
-                    .count()
-                    > 1
-        })
+        self.known
+            .get(id.0)
+            .is_some_and(|it| it.is_replacement || it.builds.len() > 1)
     }
 
     /// The planned targets that may have a bug. If one that has `shown` it was removed without a replacement, any other

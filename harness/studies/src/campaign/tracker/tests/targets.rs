@@ -218,3 +218,20 @@ fn a_known_bug_fails_the_gate_once_if_a_replay_shows_it_on_a_new_target() {
         story.expect(&[State::Open], exit);
     }
 }
+
+#[test]
+fn a_nightly_run_without_results_does_not_hide_that_a_build_changed() {
+    let mut story = with_two_settings();
+    story.fail(1, &crash("panicked: a"), "");
+    let (night, events) = story
+        .on_targets(&[("unsafe", "a"), ("safe", "a")])
+        .nights
+        .last_mut()
+        .unwrap();
+    night.records.fill(None);
+    events.clear();
+    story
+        .on_targets(&[("unsafe", "b"), ("safe", "b")])
+        .fail(1, &Symptom::Updates, "kill");
+    story.expect(&[State::Open, State::Open], Exit::Violation);
+}
