@@ -168,6 +168,17 @@ impl Symptom {
         }
     }
 
+    /// Whether it is a failed assertion or test command, or a forbidden line.
+    pub(crate) fn is_assertion(&self) -> bool {
+        matches!(
+            self,
+            Self::Other {
+                kind: FindingKind::Assertion,
+                ..
+            }
+        )
+    }
+
     /// Whether it matches symptoms that do not match each other.
     pub(crate) fn is_vague(&self) -> bool {
         matches!(self, Self::MissedWrites { .. })

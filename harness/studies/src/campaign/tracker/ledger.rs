@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::assertions::SATISFIED;
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunVerdict;
 
@@ -15,6 +16,7 @@ use crate::bugs::{Faults, Occurrence, Replay};
 use crate::campaign::builds::{Builds, Target};
 use crate::campaign::night::Night;
 use crate::campaign::plan::Unit;
+use crate::campaign::record::Record;
 use crate::campaign::signature::Signature;
 
 /// The bugs of a campaign after some nightly run.
@@ -24,6 +26,9 @@ pub(crate) struct Ledger {
     pub(crate) bugs: Vec<Bug>,
     /// For each test, the builds on which it passed in the latest nightly run that had a pass.
     passed: BTreeMap<String, Vec<Build>>,
+    /// The same, including the complete runs in which only assertions failed. Those hide no other type of bug.
+    #[serde(default)]
+    consistent: BTreeMap<String, Vec<Build>>,
     pub(super) targets: Targets,
     /// The targets that have been tested.
     tested: BTreeSet<TargetId>,
@@ -88,17 +93,11 @@ impl Ledger {
         self.reopen_on_bad_builds(&context);
         self.add_findings(&context, night, events);
         self.add_replays(&context, events);
-        let passed = night
-            .clean_records()
-            .filter(|(_, it)| it.verdict == RunVerdict::Pass);
-        let passed: BTreeMap<&String, &Unit> = passed.map(|(unit, _)| (&unit.cell, unit)).collect();
-        let mut tests: BTreeMap<String, Vec<Build>> = BTreeMap::new();
-        for unit in passed.into_values() {
-            tests
-                .entry(self.test_of(unit))
-                .or_default()
-                .push(context.builds.of(&Target::of(unit)));
-        }
+        let tests = self.builds_by_test(&context, night, |_, record| record.verdict == RunVerdict::Pass);
+        let consistent = self.builds_by_test(&context, night, |unit, record| {
+            is_consistent(unit, record, events)
+        });
+        self.consistent.extend(consistent);
         legacy::age(&mut self.bugs, |test| tests.contains_key(test), builds.is_none());
         self.passed.extend(tests);
         let tested: BTreeMap<&String, &Unit> = night
@@ -108,6 +107,27 @@ impl Ledger {
         for unit in tested.into_values() {
             self.tested.insert(self.targets.id(&Target::of(unit).key()));
         }
+    }
+
+    /// For each test, the builds of the selected units.
+    fn builds_by_test(
+        &self,
+        context: &Context<'_>,
+        night: &Night,
+        is_selected: impl Fn(&Unit, &Record) -> bool,
+    ) -> BTreeMap<String, Vec<Build>> {
+        let selected = night
+            .clean_records()
+            .filter(|&(unit, record)| is_selected(unit, record));
+        let cells: BTreeMap<&String, &Unit> = selected.map(|(unit, _)| (&unit.cell, unit)).collect();
+        let mut tests: BTreeMap<String, Vec<Build>> = BTreeMap::new();
+        for unit in cells.into_values() {
+            tests
+                .entry(self.test_of(unit))
+                .or_default()
+                .push(context.builds.of(&Target::of(unit)));
+        }
+        tests
     }
 
     /// The names of the targets that have shown a bug, or of their replacements.
@@ -269,7 +289,11 @@ impl Ledger {
             .and_then(|id| context.units.get(id).copied());
         let test = unit.map(|it| self.test_of(it));
         let target = self.targets.id(&seen.found.reproducer.target.key());
-        let passed = test.as_ref().and_then(|test| self.passed.get(test));
+        let good = match seen.occurrence.symptom.is_assertion() {
+            true => &self.passed,
+            false => &self.consistent,
+        };
+        let passed = test.as_ref().and_then(|test| good.get(test));
         let last_good = passed
             .filter(|builds| !builds.contains(&build))
             .and_then(|builds| builds.last())
@@ -351,6 +375,20 @@ impl Ledger {
         options.retain(|it| !it.starts_with("--seed="));
         options.push(format!("{:?}", self.targets.id(&target.key())));
         Unit::id_of(options)
+    }
+}
+
+/// Whether a unit passed, or would have passed without its failed assertions and forbidden lines.
+fn is_consistent(unit: &Unit, record: &Record, events: &[Event]) -> bool {
+    let is_assertion = |it: &Signature| it.model == SATISFIED && !it.is_unconfirmed();
+    let is_gap = |event: &Event| matches!(event, Event::Gap { unit: id, .. } if *id == unit.id);
+    match record.verdict {
+        RunVerdict::Pass => true,
+        // The gaps of a hunt are not recorded.
+        RunVerdict::Violation if !unit.is_search && record.failures().next().is_some() => {
+            record.failures().all(is_assertion) && !events.iter().any(is_gap)
+        }
+        _ => false,
     }
 }
 

@@ -244,3 +244,24 @@ fn a_known_issue_does_not_hide_that_its_runs_lack_evidence() {
             .any(|it| it.ends_with("no read succeeded"))
     );
 }
+
+#[test]
+fn a_bug_spreads_to_a_test_that_failed_only_an_assertion_unless_that_lacked_evidence() {
+    let assertion = samples::findings().remove(1);
+    for (has_gap, exit) in [(false, Exit::Violation), (true, Exit::Pass)] {
+        let mut story = Story::default();
+        story
+            .on("a")
+            .fail(0, &Symptom::Updates, "kill")
+            .shrink("kill", 4, 4);
+        let (night, events) = &mut story.fail(2, &Symptom::of_finding(&assertion), "kill").nights[0];
+        let record = synthetic::record_of(&night.plan, &samples::run(std::slice::from_ref(&assertion)));
+        night.records[2].as_mut().unwrap().signatures = record.signatures;
+        let (unit, detail) = (night.plan.units[2].id.clone(), String::new());
+        events.extend(has_gap.then_some(Event::Gap { unit, detail }));
+        story
+            .on("b")
+            .fail(2, &Symptom::Updates, "kill")
+            .expect(&[State::Open, State::Open], exit);
+    }
+}
