@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunResults;
 
-use crate::bugs::{Faults, Identity, Occurrence, Replay};
+use crate::bugs::{Faults, Identity, Occurrence, Replay, Symptom};
 
 /// The symptom of the stored run, and the faults after which it has occurred.
 pub(super) struct Bug {
     identity: Identity,
     /// The suspects of each occurrence in the stored run and on `--bad`. Those of one run may be a coincidence.
     suspects: BTreeSet<Faults>,
+    /// The other lines of its forbidden pattern on `--good` and `--bad`. Any further one may be an earlier wording.
+    unrelated_lines: Vec<Symptom>,
 }
 
 impl Bug {
@@ -20,6 +22,7 @@ impl Bug {
             // No commit is known to be the build of the stored run.
             identity: Identity::new(found, &Build::default()).in_other_checkout(),
             suspects: BTreeSet::from([found.suspects.clone()]),
+            unrelated_lines: Vec::new(),
         }
     }
 
@@ -40,6 +43,18 @@ impl Bug {
         }
     }
 
+    /// Adds the lines that a run of `--good` or `--bad` has logged.
+    pub(super) fn add_unrelated_lines(&mut self, results: &RunResults) {
+        let lines = self.unknown_lines(results);
+        self.unrelated_lines.extend(lines);
+    }
+
+    fn unknown_lines(&self, results: &RunResults) -> Vec<Symptom> {
+        let mut lines = Symptom::all(results);
+        lines.retain(|it| self.identity.symptom.is_other_line(it) && !self.unrelated_lines.contains(it));
+        lines
+    }
+
     /// Whether an occurrence is this bug. One that has occurred before any fault can occur after all of them.
     pub(super) fn explains(&self, found: &Occurrence) -> bool {
         let is_cause = |faults: &Faults| {
@@ -52,6 +67,7 @@ impl Bug {
     pub(super) fn replayed(&self, results: &RunResults) -> Replay {
         match Occurrence::all(results).iter().any(|it| self.explains(it)) {
             true => Replay::Failed,
+            false if !self.unknown_lines(results).is_empty() => Replay::Inconclusive,
             false => self.identity.replayed(results, &Build::default()),
         }
     }
@@ -59,6 +75,7 @@ impl Bug {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_reports::assertions::Assertion;
     use splitbrain_reports::assessment::Finding;
     use splitbrain_reports::results::FaultRecord;
 
@@ -94,5 +111,26 @@ mod tests {
         let without_faults = Bug::new(&Occurrence::all(&run("a", 5))[0]);
         assert_eq!(fails(&without_faults), [true; 3]);
         assert_eq!(without_faults.replayed(&run("b", 5)), Replay::Inconclusive);
+    }
+
+    #[test]
+    fn a_line_that_neither_end_logs_may_be_an_earlier_wording() {
+        let logging = |text: &str| {
+            let mut finding = samples::findings().remove(1);
+            finding.message = Some(text.to_owned());
+            let mut results = samples::run(&[finding]);
+            results.assertions.push(Assertion {
+                kind: "always".to_owned(),
+                name: "sorted".to_owned(),
+                ..Assertion::default()
+            });
+            results
+        };
+        let mut bug = Bug::new(&Occurrence::all(&logging("bad page N"))[0]);
+        bug.add_unrelated_lines(&logging("slow disk"));
+        assert_eq!(
+            ["bad page N", "slow disk", "bad page"].map(|text| bug.replayed(&logging(text))),
+            [Replay::Failed, Replay::Clean, Replay::Inconclusive]
+        );
     }
 }

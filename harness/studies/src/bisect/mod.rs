@@ -102,6 +102,7 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
         build_command: &options.build,
         test,
         bug,
+        good: &good,
         bad: &bad,
         status: Status::start(None),
         built: None,

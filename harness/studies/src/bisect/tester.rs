@@ -85,6 +85,8 @@ pub(super) struct Tester<'a> {
     pub(super) build_command: &'a str,
     pub(super) test: Test,
     pub(super) bug: Bug,
+    /// The commit of `--good`.
+    pub(super) good: &'a str,
     /// The commit of `--bad`.
     pub(super) bad: &'a str,
     pub(super) status: Status,
@@ -244,6 +246,9 @@ impl Project for Tester<'_> {
             Some(run) => {
                 if commit.id == self.bad {
                     self.bug.add_bad_run(&run.results);
+                }
+                if commit.id == self.good || commit.id == self.bad {
+                    self.bug.add_unrelated_lines(&run.results);
                 }
                 let replay = self.bug.replayed(&run.results);
                 self.observe(&commit.id, &run, replay);

@@ -179,6 +179,11 @@ impl Symptom {
         )
     }
 
+    /// Whether both are different lines that match one forbidden pattern.
+    pub(crate) fn is_other_line(&self, other: &Self) -> bool {
+        self.is_assertion() && !self.matches(other) && self.without_message() == other.without_message()
+    }
+
     /// Whether it matches symptoms that do not match each other.
     pub(crate) fn is_vague(&self) -> bool {
         matches!(self, Self::MissedWrites { .. })
