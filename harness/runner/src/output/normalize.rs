@@ -15,6 +15,8 @@ const PLACEHOLDER: &str = "N";
 /// The characters that can precede and follow a path.
 const PATH_DELIMITERS: &str = " \"'`()[]{}<>=,;:";
 
+/// A color code ends with a letter, and would form a number with the word after it.
+static COLOR: LazyLock<Regex> = LazyLock::new(|| regex(r"\x1b\[[0-9;]*m"));
 /// A group of a UUID may have no digit, and would then count as a word.
 static UUID: LazyLock<Regex> =
     LazyLock::new(|| regex("[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}"));
@@ -25,10 +27,11 @@ fn regex(pattern: &str) -> Regex {
     Regex::new(pattern).expect("the pattern is valid")
 }
 
-/// A message without secrets, numbers, dates, directories and padding, so that it is the same in every run.
+/// A message without secrets, colors, numbers, dates, directories and padding, so that it is the same in every run.
 pub(crate) fn normalized(message: &str) -> String {
     // A secret would no longer be recognized afterward.
     let text = splitbrain_drivers::secrets::redact(message);
+    let text = COLOR.replace_all(&text, "");
     let text = without_numbers(&UUID.replace_all(&text, "0"));
     let text = Vec::from_iter(text.split_whitespace()).join(" ");
     let text = text.replace("[ ", "[").replace(" ]", "]");
@@ -117,5 +120,13 @@ mod tests {
     fn a_known_directory_may_contain_delimiters() {
         let message = without_path_delimiters("bad crc in /ci/a job (x)/runs/log", &["/ci/a job (x)/runs"]);
         assert_eq!(normalized(&message), "bad crc in .../log");
+    }
+
+    #[test]
+    fn a_color_code_is_removed_without_the_next_word() {
+        assert_eq!(
+            normalized("\x1b[1;33mWARN\x1b[0m \x1b[2msync\x1b[m took 2m"),
+            "WARN sync took N"
+        );
     }
 }
