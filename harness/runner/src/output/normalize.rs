@@ -8,8 +8,9 @@ use regex_lite::Regex;
 /// How much of a message identifies a finding. Structured logs put the text after hundreds of characters of metadata.
 /// Lines are stored with 4,000 characters, and where that cuts them varies with their numbers, so this limit is lower.
 const MESSAGE_CHARS_MAX: usize = 2_000;
-/// The words in the timestamps of log lines.
-const DATE_WORDS: &str = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM";
+/// The words in the timestamps of log lines, including the time zones that change with daylight saving time.
+const DATE_WORDS: &str = "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec AM PM \
+    GMT BST CET CEST EET EEST EST EDT CST CDT MST MDT PST PDT AEST AEDT NZST NZDT";
 /// What replaces a number or a date.
 const PLACEHOLDER: &str = "N";
 /// The characters that can precede and follow a path.
@@ -128,5 +129,11 @@ mod tests {
             normalized("\x1b[1;33mWARN\x1b[0m \x1b[2msync\x1b[m took 2m"),
             "WARN sync took N"
         );
+    }
+
+    #[test]
+    fn daylight_saving_time_does_not_distinguish_messages() {
+        assert_eq!(normalized("01:59:00 EST full"), normalized("03:00:00 EDT full"));
+        assert_eq!(normalized("03:00:00 CRIT full"), "N CRIT full");
     }
 }
