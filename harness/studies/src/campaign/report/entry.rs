@@ -260,6 +260,10 @@ fn status(bug: &Bug) -> String {
     );
     let is_conclusive = tonight.is_conclusive();
     match (bug.state, &tonight.problem) {
+        (State::Fixed, _) if bug.has_lost_target() => format!(
+            "A target that showed it is no longer tested, and it has {} on the others; {rate} before.",
+            plural(clean, "clean replay")
+        ),
         (State::Fixed, _) => format!(
             "Fixed after {} on other builds; {rate} before.",
             plural(clean, "clean replay")

@@ -172,6 +172,12 @@ impl Bug {
         self.state <= State::Open
     }
 
+    /// Whether a target that showed it was removed, so that it is replayed on the others.
+    pub(crate) fn has_lost_target(&self) -> bool {
+        let replayed = &self.tonight.targets;
+        !replayed.is_empty() && self.targets.iter().any(|it| !replayed.contains(it))
+    }
+
     /// Whether its failure rate is not measured, or its faults are only suspects.
     pub(super) fn needs_investigation(&self) -> bool {
         !self.is_investigated || !self.identity.is_shrunk && !self.identity.faults.is_empty()

@@ -167,6 +167,7 @@ fn a_changed_setting_inherits_neither_a_bug_nor_its_build() {
         .on_targets(&[("durable", "a"), ("safe", "a")])
         .replay(Replay::Clean);
     story.expect(&[State::Fixed], Exit::Pass);
+    assert!(story.report("").bugs[0].status.contains("no longer tested"));
 }
 
 #[test]
