@@ -150,7 +150,11 @@ fn outcome(bug: &Bug, ledger: &Ledger, results: &RunResults, build: &Build) -> R
 /// The reason for a replay that is neither a failure nor clean.
 fn why_inconclusive(results: RunResults) -> String {
     match (results.verdict, results.assessment.gaps.first()) {
-        (RunVerdict::Pass, _) => "the test no longer has the claim or the assertion that failed".to_owned(),
+        (RunVerdict::Pass, _) => {
+            "the test no longer has the claim, the assertion or the forbidden pattern that failed; \
+            restore it, or list the bug as a known issue"
+                .to_owned()
+        }
         (_, Some(gap)) => gap.detail.clone(),
         (_, None) => results.reason,
     }
