@@ -42,6 +42,12 @@ impl Change {
         let active = hit.clone().filter(is_active).rfind(spares_successor);
         active.or_else(|| hit.clone().next_back().filter(spares_successor))
     }
+
+    /// How long after the healing of its [cause](Self::cause) the new leader was first seen; zero if the fault was still active.
+    pub(crate) fn after_healing(&self, faults: &[FaultRecord]) -> Option<Duration> {
+        let healed_ns = self.cause(faults)?.felt_ns().end;
+        Some(Duration::from_nanos(self.elected_ns.saturating_sub(healed_ns)))
+    }
 }
 
 /// Whether the nodes that a fault left alone have a leader.
@@ -270,6 +276,27 @@ mod tests {
             change.cause(&faults).map(|fault| fault.start_ns)
         };
         assert_eq!([5, 15, 25, 45].map(cause), [None, Some(10), Some(10), None]);
+    }
+
+    #[test]
+    fn an_election_is_timed_from_the_healing_of_its_cause() {
+        let faults = [FaultRecord {
+            nodes: vec!["n1".to_owned()],
+            start_ns: 10,
+            stop_ns: Some(20),
+            ..FaultRecord::default()
+        }];
+        let delay_ns = |elected_ns| {
+            let change = Change {
+                from: N1,
+                to: N2,
+                from_ns: 0,
+                elected_ns,
+                at_ns: 50,
+            };
+            change.after_healing(&faults).map(|delay| delay.as_nanos())
+        };
+        assert_eq!([5, 15, 27].map(delay_ns), [None, Some(0), Some(7)]);
     }
 
     #[test]

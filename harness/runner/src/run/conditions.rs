@@ -1,5 +1,7 @@
 //! Collects the conditions on which a pass depends.
 
+use std::time::Duration;
+
 use splitbrain_checker::history::History;
 use splitbrain_reports::results::{Condition, FaultRecord, NemesisEvent};
 
@@ -10,6 +12,9 @@ use crate::config::time_scale::TimeScale;
 use crate::failure::Result;
 use crate::verdict::evidence::{self, Observed, condition};
 use crate::verdict::{corruption, elections, reach, suite, upgrades};
+
+/// A leader that is first seen this soon after a fault was healed may have been elected during the fault.
+const OBSERVATION_LAG: Duration = Duration::from_secs(2);
 
 pub(super) fn collect(
     test: &Test,
@@ -63,6 +68,8 @@ fn of_load(
 ) -> Result<Vec<Condition>> {
     let after = &recorded.after;
     let missed = recorded.log.state().missed.clone();
+    let changes = after.failovers.iter().flatten();
+    let delays: Vec<Duration> = changes.filter_map(|it| it.after_healing(faults)).collect();
     let mut conditions = evidence::conditions(&Observed {
         test,
         scale: TimeScale::of(test)?,
@@ -73,16 +80,14 @@ fn of_load(
         has_stopped_early: after.broken.is_some(),
         unsent: after.unsent,
         kept_down: &after.kept_down,
-        failovers: after
-            .failovers
-            .iter()
-            .flatten()
-            .filter(|change| change.cause(faults).is_some())
-            .count(),
+        failovers: delays.iter().filter(|delay| delay.is_zero()).count(),
         recovery: after.recovery.as_ref().map(|recovery| &recovery.doubts[..]),
         final_reads: after.final_reads.as_deref(),
         unread: after.unread.as_ref(),
     });
+    if let Some(failover) = conditions.iter_mut().find(|it| it.name == evidence::FAILOVER) {
+        explain_late_election(failover, &delays, test.schedule.failover_wait_ms.is_some());
+    }
     if after.interrupted.is_some() || after.broken.is_some() {
         // No option helps a run that was cut short.
         conditions
@@ -90,4 +95,45 @@ fn of_load(
             .for_each(|condition| condition.advice = None);
     }
     Ok(conditions)
+}
+
+/// Amends the `failover` condition if every election came after the healing of its fault, by these `delays`. The system may be
+/// slow, or may need its old leader. That prevents a pass only if the run held a fault for a failover, and none was imminent.
+fn explain_late_election(failover: &mut Condition, delays: &[Duration], holds_faults: bool) {
+    let Some(delay) = delays.iter().min().filter(|delay| !delay.is_zero()) else {
+        return;
+    };
+    failover.required &= holds_faults && *delay > OBSERVATION_LAG;
+    failover.detail = format!(
+        "the leader changed only {:.1} s after a fault was healed, so a failover without the old leader is unconfirmed",
+        delay.as_secs_f64()
+    );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_election_long_after_a_held_fault_prevents_a_pass() {
+        for (delays_ms, holds_faults, prevents_pass, detail) in [
+            (vec![], false, true, "none"),
+            (vec![5_000], true, true, "only 5.0 s after"),
+            (vec![5_000, 500], true, false, "only 0.5 s after"),
+            (vec![5_000], false, false, "only 5.0 s after"),
+        ] {
+            let mut failover = condition(evidence::FAILOVER, "met", &["none".to_owned()], String::new);
+            let delays: Vec<Duration> = delays_ms.into_iter().map(Duration::from_millis).collect();
+            explain_late_election(&mut failover, &delays, holds_faults);
+            assert_eq!(failover.prevents_pass(), prevents_pass, "{delays:?}");
+            assert!(failover.detail.contains(detail), "{}", failover.detail);
+        }
+    }
+
+    #[test]
+    fn one_election_during_a_fault_is_enough() {
+        let mut failover = condition(evidence::FAILOVER, "met", &[], String::new);
+        explain_late_election(&mut failover, &[Duration::from_secs(5), Duration::ZERO], true);
+        assert!(failover.met && failover.detail == "met");
+    }
 }
