@@ -281,6 +281,10 @@ impl Driver for Configured {
             .map_or(self.plain.reports_election_terms(), StatusCheck::reports_term)
     }
 
+    fn replicas(&self) -> Option<usize> {
+        self.inner().replicas()
+    }
+
     fn routes_requests(&self) -> bool {
         self.leaders.is_some() || self.protocol().routes_requests()
     }

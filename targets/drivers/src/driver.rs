@@ -187,6 +187,11 @@ pub trait Driver: Send + Sync {
         true
     }
 
+    /// The number of replicas of the data, if its settings determine that. Any further nodes hold no data.
+    fn replicas(&self) -> Option<usize> {
+        None
+    }
+
     /// Whether a client may send its requests to a node other than its own, such as the primary. Each response then
     /// names the node that served it.
     fn routes_requests(&self) -> bool {

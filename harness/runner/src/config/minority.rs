@@ -2,12 +2,25 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_drivers::Driver as _;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
 
+use super::catalog;
 use super::test_file::Test;
 use crate::failure::{Result, contradiction};
 use crate::workload::mix_seed;
+
+/// The number of replicas that the driver creates, if there are more voters than that.
+pub(crate) fn partial_replicas(test: &Test) -> Option<usize> {
+    // Most drivers have no such setting, and need no plan for the options of this test.
+    test.system().ok()?.properties().driver.replicas()?;
+    let file = test.spec()?;
+    let driver = catalog::driver(file).ok()?;
+    let plan = test.at_sample_site(|site| file.plan(driver, &site, 0, 0)).ok()?;
+    let voters = test.layout().voters;
+    plan.driver.replicas().filter(|replicas| *replicas < voters)
+}
 
 /// The nodes whose files may be corrupted: those that the schedule names, or else one voter that the seed selects. It is empty
 /// if the test has no such fault.
@@ -62,6 +75,12 @@ pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
         return Err(contradiction(format!(
             "the schedule corrupts files on {} nodes, but a minority of {voters} is at most {size_max}; name fewer nodes, or raise --nodes",
             named.len()
+        )));
+    }
+    let corrupted = named.len().max(1);
+    if let Some(replicas) = partial_replicas(test).filter(|replicas| 2 * corrupted >= *replicas) {
+        return Err(contradiction(format!(
+            "{variant} could corrupt {corrupted} of {replicas} replicas, which is not a minority; raise `replicas` in [client], or corrupt fewer nodes"
         )));
     }
     if !named.is_empty() {
@@ -125,5 +144,19 @@ mod tests {
             let error = nodes(&options).unwrap_err().to_string();
             assert!(error.contains(cause), "{options}: {error}");
         }
+    }
+
+    #[test]
+    fn the_minority_is_one_of_the_replicas() {
+        let directory = tempfile::tempdir().unwrap();
+        let system = directory.path().join("system.toml");
+        let text = "name = 'mine'\nprocess = [{ command = ['sh'] }]\noptions.copies = 3\nclient = { driver = 'nats', replicas = '{{ copies }}' }";
+        std::fs::write(&system, text).unwrap();
+        let options = format!("--system {} --nodes 5 {FLIP}", system.display());
+        assert_eq!(nodes(&options).unwrap().len(), 1);
+        let error = nodes(&format!("{options} --option copies=2"))
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains("1 of 2 replicas"), "{error}");
     }
 }

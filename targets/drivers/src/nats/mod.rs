@@ -146,6 +146,11 @@ impl Driver for Nats {
         Ok(NodeStatus::new(Role::Follower, 1))
     }
 
+    fn replicas(&self) -> Option<usize> {
+        // The server takes 0 for its default of 1.
+        self.replicas.map(|replicas| replicas.max(1))
+    }
+
     fn membership(&self) -> Option<&dyn Membership> {
         self.system_login.is_some().then_some(self)
     }
