@@ -5,12 +5,14 @@ use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Limit;
 
 use crate::cluster::container;
+use crate::config::minority::partial_replicas;
 use crate::config::test_file::Test;
 use crate::config::voids_trust_in_clocks;
 
 pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
     let mut limits = settings(test);
     limits.extend(skipped_read_modes(test));
+    limits.extend(nodes_without_data(test));
     if test.has_unread_spare() {
         let detail = "no client reads from the spare node, so its data is unchecked";
         let advice =
@@ -46,6 +48,17 @@ fn settings(test: &Test) -> Vec<Limit> {
     limits.into_iter().flatten().map(limit).collect()
 }
 
+/// The system places the replicas, so a fault can take effect without reaching one.
+fn nodes_without_data(test: &Test) -> Option<Limit> {
+    let replicas = partial_replicas(test).filter(|_| !test.schedule.events.is_empty())?;
+    let detail = format!(
+        "the data is on only {replicas} of {} nodes, so the faults may have missed it",
+        test.layout().voters
+    );
+    let advice = "target `primaries` or `all`, or use as many nodes as replicas".to_owned();
+    Some(Limit::of_configuration("replicas", detail, Some(advice)))
+}
+
 /// The read modes that were omitted because the clock faults exceed what they tolerate.
 fn skipped_read_modes(test: &Test) -> Option<Limit> {
     let system = test.system().ok().filter(|_| test.has_all_read_modes)?;
@@ -71,4 +84,32 @@ fn skipped_read_modes(test: &Test) -> Option<Limit> {
 /// Possible causes of a violation, so they are shown for a failed run too.
 pub(crate) fn of_http() -> impl Iterator<Item = Limit> {
     splitbrain_drivers::http::limits().map(|(name, detail)| Limit::of_configuration(name, detail, None))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
+
+    #[test]
+    fn faults_may_miss_data_that_has_fewer_replicas_than_nodes() {
+        let directory = tempfile::tempdir().unwrap();
+        let system = directory.path().join("system.toml");
+        let text =
+            "name = 'mine'\nprocess = [{ command = ['sh'] }]\nclient = { driver = 'nats', replicas = 3 }";
+        std::fs::write(&system, text).unwrap();
+        for (options, expected) in [
+            ("--nodes 5 --nemesis kill", true),
+            ("--nodes 3 --nemesis kill", false),
+            ("--nodes 5", false),
+        ] {
+            let line = format!("splitbrain run --system {} {options}", system.display());
+            let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+            let is_reported = of_test(&test)
+                .iter()
+                .any(|it| it.detail.contains("only 3 of 5 nodes"));
+            assert_eq!(is_reported, expected, "{options}");
+        }
+    }
 }
