@@ -281,6 +281,10 @@ impl Driver for Configured {
             .map_or(self.plain.reports_election_terms(), StatusCheck::reports_term)
     }
 
+    fn leader_scope(&self) -> Option<&'static str> {
+        self.plain.leader_scope().filter(|_| self.checks.is_empty())
+    }
+
     fn replicas(&self) -> Option<usize> {
         self.inner().replicas()
     }

@@ -187,6 +187,11 @@ pub trait Driver: Send + Sync {
         true
     }
 
+    /// What the reported leader leads, such as one stream, if other data has other leaders.
+    fn leader_scope(&self) -> Option<&'static str> {
+        None
+    }
+
     /// The number of replicas of the data, if its settings determine that. Any further nodes hold no data.
     fn replicas(&self) -> Option<usize> {
         None

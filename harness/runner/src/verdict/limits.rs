@@ -13,6 +13,7 @@ pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
     let mut limits = settings(test);
     limits.extend(skipped_read_modes(test));
     limits.extend(nodes_without_data(test));
+    limits.extend(leader_of_other_data(test));
     if test.has_unread_spare() {
         let detail = "no client reads from the spare node, so its data is unchecked";
         let advice =
@@ -57,6 +58,19 @@ fn nodes_without_data(test: &Test) -> Option<Limit> {
     );
     let advice = "target `primaries` or `all`, or use as many nodes as replicas".to_owned();
     Some(Limit::of_configuration("replicas", detail, Some(advice)))
+}
+
+/// A file's own workload need not use the data whose leader the driver reports.
+fn leader_of_other_data(test: &Test) -> Option<Limit> {
+    let properties = test.system().ok()?.properties();
+    let scope = properties.driver.leader_scope()?;
+    (properties.has_leader && test.has_own_workload()).then(|| {
+        let detail = format!(
+            "faults at the leader and failovers concern only {scope}, which the workload may not use"
+        );
+        let advice = format!("use {scope} in the workload, or add a `status` with `leader` to [client]");
+        Limit::of_configuration("leader-scope", detail, Some(advice))
+    })
 }
 
 /// The read modes that were omitted because the clock faults exceed what they tolerate.

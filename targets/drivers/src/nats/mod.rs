@@ -146,6 +146,10 @@ impl Driver for Nats {
         Ok(NodeStatus::new(Role::Follower, 1))
     }
 
+    fn leader_scope(&self) -> Option<&'static str> {
+        Some("the stream LOGS")
+    }
+
     fn replicas(&self) -> Option<usize> {
         // The server takes 0 for its default of 1.
         self.replicas.map(|replicas| replicas.max(1))

@@ -389,3 +389,12 @@ async fn resp_needs_the_permission_for_info_only_with_several_nodes() {
         "{status:?}"
     );
 }
+
+#[test]
+fn the_leader_of_nats_is_that_of_one_stream_unless_a_status_finds_it() {
+    let addr = SocketAddr::from(([127, 0, 0, 1], 1));
+    let scope = |client: Value| configure(&client, addr).0.leader_scope();
+    assert_eq!(scope(json!({"driver": "nats"})), Some("the stream LOGS"));
+    let status = json!({"get": "/role", "leader": "leader"});
+    assert_eq!(scope(json!({"driver": "nats", "status": status})), None);
+}
