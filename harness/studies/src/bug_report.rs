@@ -454,7 +454,7 @@ fn files(test: &Test, extras: &Extras) -> String {
         let body = match &file.text {
             Some(content) => markdown_block(language.unwrap_or("text"), content),
             None => format!(
-                "Not included: the file is binary or too large ({} bytes).",
+                "Not included: the file is binary, is too large or contains a private key ({} bytes).",
                 file.bytes
             ),
         };

@@ -29,7 +29,7 @@ pub struct StoredFile {
     pub path: PathBuf,
     /// Its size in bytes.
     pub bytes: u64,
-    /// Its content without secrets, unless it is binary or exceeds a size limit.
+    /// Its content without secrets, unless it is binary, exceeds a size limit or contains a private key.
     pub text: Option<String>,
 }
 
@@ -63,7 +63,18 @@ fn masked(mut files: Vec<StoredFile>) -> Vec<StoredFile> {
 /// The files as they were at the start of a run. Earlier versions did not store them.
 #[must_use]
 pub fn stored(run: &RunFolder) -> Option<Vec<StoredFile>> {
-    serde_json::from_str(&fs::read_to_string(run.path().join(STORED)).ok()?).ok()
+    let json = fs::read_to_string(run.path().join(STORED)).ok()?;
+    let mut files: Vec<StoredFile> = serde_json::from_str(&json).ok()?;
+    // Some earlier versions stored private keys.
+    for file in &mut files {
+        file.text.take_if(|text| has_private_key(text));
+    }
+    Some(files)
+}
+
+/// Whether a text has a private key in the format of PEM, OpenSSH or PGP.
+fn has_private_key(text: &str) -> bool {
+    text.contains("PRIVATE KEY-----") || text.contains("PRIVATE KEY BLOCK-----")
 }
 
 /// The files as they are now: those that the commands name relative to the system's directory, and the neighbors that
@@ -95,6 +106,7 @@ pub fn collect(test: &Test) -> Vec<StoredFile> {
             room -= bytes;
             pending.extend(mentioned(own, &path, text));
         }
+        let text = text.filter(|text| !has_private_key(text));
         files.push(StoredFile { path, bytes, text });
     }
     masked(files)
@@ -197,5 +209,23 @@ mod tests {
             .collect();
         let expected = ["node.sh", "b.conf", "large", "adapter.py", "proto.py"];
         assert_eq!(found, expected.map(|name| (name, name != "large")));
+    }
+
+    #[test]
+    fn a_private_key_is_listed_without_its_content() {
+        let dir = tempfile::tempdir().unwrap();
+        let system = "name = 'mine'\ncommand = ['./node.sh']\nread-mode = [{ name = 'any' }]";
+        for (name, text) in [
+            ("system.toml", system),
+            ("node.sh", "serve a.crt a.key"),
+            ("a.crt", "-----BEGIN CERTIFICATE-----"),
+            ("a.key", "-----BEGIN EC PRIVATE KEY-----"),
+        ] {
+            fs::write(dir.path().join(name), text).unwrap();
+        }
+        let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
+        let files = collect(&configure(TestOptions::from_command(&line).unwrap()).unwrap());
+        let has_text: Vec<bool> = files.iter().map(|file| file.text.is_some()).collect();
+        assert_eq!(has_text, [true, true, false]);
     }
 }
