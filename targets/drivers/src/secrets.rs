@@ -34,7 +34,7 @@ pub(crate) fn add(secret: &str) {
     add_form(secret);
 }
 
-fn is_known(secret: &str) -> bool {
+pub(crate) fn is_known(secret: &str) -> bool {
     let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
     known.iter().any(|known| known == secret)
 }

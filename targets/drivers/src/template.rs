@@ -72,10 +72,15 @@ fn each(nodes: &Value, pattern: &str) -> Result<Value, Error> {
 }
 
 fn b64decode(text: &str) -> Result<String, Error> {
-    match STANDARD.decode(text) {
-        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
-        Err(_) => Err(Error::new(ErrorKind::InvalidOperation, "the text is not base64")),
+    let Ok(bytes) = STANDARD.decode(text) else {
+        return Err(Error::new(ErrorKind::InvalidOperation, "the text is not base64"));
+    };
+    let decoded = String::from_utf8_lossy(&bytes).into_owned();
+    // Selectors decode responses, which may contain a short secret by chance, so only a whole secret counts.
+    if secrets::is_known(text) {
+        secrets::add(&decoded);
     }
+    Ok(decoded)
 }
 
 /// Why a template cannot be rendered.
@@ -310,5 +315,19 @@ mod tests {
                 "{error:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_decoded_secret_is_masked() {
+        let decode = |text: &str| {
+            variables()
+                .render(&format!("{{{{ '{text}' | b64decode }}}}"))
+                .unwrap()
+        };
+        let secret = STANDARD.encode("swordfish");
+        secrets::add(&secret);
+        let longer = decode(&(STANDARD.encode("public") + secret.as_str()));
+        assert_eq!(secrets::redact(&longer), "publicswordfish");
+        assert_eq!(secrets::redact(&decode(&secret)), secrets::MASK);
     }
 }
