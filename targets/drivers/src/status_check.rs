@@ -14,7 +14,7 @@ use crate::http::authorization;
 use crate::http::mapping::{Declared, Received, Selector, as_integer};
 use crate::http_client::{HttpClient, Response};
 use crate::optimistic::Lost;
-use crate::settings::{Host, Program, SettingError, Settings, Table};
+use crate::settings::{Host, Hosts, Program, SettingError, Settings, Table};
 use crate::status::{NodeStatus, StatusError};
 use crate::template::Variables;
 use crate::transcript;
@@ -68,12 +68,18 @@ impl StatusCheck {
                 let inherits_tls =
                     port.is_none() && table.raw("tls").is_none() || table.flag("tls") == Ok(Some(true));
                 let is_http = client.text("driver")?.is_some_and(|driver| driver == "http");
+                // Nodes may share an IP address, and the status port does not identify one.
+                let only_host = Hosts(vec![host.clone()]);
+                let own = Settings {
+                    hosts: &only_host,
+                    ..settings.clone()
+                };
                 Source::Request {
                     request: Declared::read(table, &keys, client, &variables)?,
                     port,
-                    connector: match Connector::new(settings)? {
+                    connector: match Connector::new(&own)? {
                         shared if inherits_tls && shared.tls().is_some() => shared,
-                        _ => Connector::read(table, settings)?,
+                        _ => Connector::read(table, &own)?,
                     },
                     authorization: if is_http { authorization(client)? } else { None },
                 }

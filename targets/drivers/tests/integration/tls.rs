@@ -127,6 +127,28 @@ async fn certificates_are_verified_unless_the_file_opts_out() {
 }
 
 #[tokio::test]
+async fn a_forwarded_status_port_has_the_server_name_of_its_node() {
+    let (addr, certificates) = secure_server(3000).await;
+    let forwarded = |id: u16| {
+        let mut node = Host {
+            id: NodeId(id),
+            ..host(addr)
+        };
+        node.set_external("127.0.0.1", id, "run_");
+        node.variables.set("node", &json!(format!("n{id}")));
+        node
+    };
+    let client = json!({
+        "driver": "etcd",
+        "tls": {"ca": certificates.ca(), "server-name": "{{ node }}"},
+        "status": {"port": addr.port(), "tls": true, "get": "/status"},
+    });
+    let hosts = Hosts(vec![forwarded(1), forwarded(2)]);
+    let (driver, at) = configure_cluster(&client, &hosts, 1, Path::new("/"), None);
+    driver.status(at).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_client_certificate_may_have_version_1_but_not_another_key() {
     const VERSION_1: &str = "\
 -----BEGIN CERTIFICATE-----
