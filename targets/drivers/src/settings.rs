@@ -410,8 +410,9 @@ impl<'a> Table<'a> {
             return Ok(own);
         };
         let Some(named) = hosts.named(&name) else {
-            let message =
-                format!("`{name}` is not a node of the cluster; give the name or IP address of one");
+            let message = format!(
+                "`{name}` is not a node of the cluster; give the ID of one, such as n1, or its host name or IP address without a port"
+            );
             return Err(self.error(key, message));
         };
         if !hosts.is_external() {
