@@ -109,7 +109,7 @@ impl Holder {
                 self.wait = self.wait.filter(|_| self.timeouts < ATTEMPTS);
                 let (id, variant, seconds) = (held.event.id, held.event.variant, age.as_secs());
                 self.notes.push(format!(
-                    "fault {id} ({variant}) caused no failover in {seconds} s"
+                    "fault {id} ({variant}) was healed after {seconds} s, before any failover"
                 ));
                 self.regenerate(now_ms)
             }
