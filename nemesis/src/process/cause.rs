@@ -27,7 +27,7 @@ const DEFECTS: [&str; 11] = [
 ];
 
 /// Phrases that report a failure to allocate memory or a thread, whose stack needs memory.
-const MEMORY_ERRORS: [&str; 14] = [
+const MEMORY_ERRORS: [&str; 21] = [
     "memory allocation",
     "allocate memory",
     "out of memory",
@@ -42,6 +42,14 @@ const MEMORY_ERRORS: [&str; 14] = [
     "failed to allocate",
     "insufficient memory",
     "enomem",
+    "not enough memory",
+    "memory exhausted",
+    "_alloc: cannot allocate",
+    "_alloc: cannot reallocate",
+    "create new os thread",
+    // C++ reports a failure to create a thread as EAGAIN.
+    "thread: resource temporarily unavailable",
+    "what():  resource temporarily unavailable",
 ];
 const DISK_ERRORS: [&str; 10] = [
     "no space",
@@ -90,8 +98,7 @@ impl Cause {
     /// Whether a process that logged `lines` since the injection stopped because of this condition. If they are
     /// partial, it has another log that cannot be read.
     pub(crate) fn explains(self, status: ExitStatus, lines: &[String], are_partial: bool) -> bool {
-        let is_defect = |line: &String| DEFECTS.iter().any(|start| line.starts_with(start));
-        if lines.iter().any(is_defect) {
+        if lines.iter().any(|line| is_defect(line)) {
             return false;
         }
         let is_named = lines.iter().any(|line| self.is_named_in(line));
@@ -117,6 +124,12 @@ impl Cause {
             }
         }
     }
+}
+
+/// Whether a line reports a defect that no injected condition explains.
+fn is_defect(line: &str) -> bool {
+    // `perror("malloc()")` begins like a heap error.
+    DEFECTS.iter().any(|start| line.starts_with(start)) && !line.ends_with("Cannot allocate memory")
 }
 
 /// The message of a panic or fatal error of Go.
@@ -213,6 +226,10 @@ mod tests {
                 ),
                 (101, "panicked at a.rs:1:\nfailed to spawn thread", true),
                 (134, "  what():  std::bad_alloc", true),
+                (134, "  what():  Resource temporarily unavailable", true),
+                (1, "eheap_alloc: Cannot allocate 80 bytes of memory", true),
+                (1, "cannot allocate a port", false),
+                (1, "malloc(): Cannot allocate memory", true),
                 (134, "out of memory, retrying\nfree(): invalid pointer", false),
                 (139, "out of memory, retrying", false),
             ],
