@@ -11,11 +11,14 @@ const GO_PANIC: i32 = 2;
 /// A shell reports a signal as this plus its number.
 const SIGNAL_BASE: i32 = 128;
 
-/// What Go and glibc write about a defect that no injected condition explains.
-const DEFECTS: [&str; 11] = [
+/// What Go, the JVM and glibc write about a defect that no injected condition explains.
+const DEFECTS: [&str; 14] = [
     "panic: runtime error",
     "[signal SIGSEGV",
     "SIGSEGV: ",
+    "#  SIGSEGV (",
+    "#  SIGILL (",
+    "#  SIGFPE (",
     "malloc(): ",
     "realloc(): ",
     "munmap_chunk(): ",
@@ -24,6 +27,34 @@ const DEFECTS: [&str; 11] = [
     "corrupted size vs. prev_size",
     "corrupted double-linked list",
     "*** stack smashing detected",
+];
+
+/// What precedes the type of error in a report of the address and memory sanitizers.
+const SANITIZERS: [&str; 2] = ["ERROR: AddressSanitizer: ", "MemorySanitizer: "];
+/// Their reports that an injected condition may explain. All others are defects.
+const SANITIZER_CONDITIONS: [&str; 11] = [
+    "out of memory",
+    "out-of-memory",
+    "allocator is out of memory",
+    "failed to allocate",
+    "requested allocation size",
+    "allocation-size-too-big",
+    "specified RSS limit",
+    "rss-limit-exceeded",
+    // The sanitizer could not map memory for itself.
+    "CHECK failed",
+    // A disk error can cause SIGBUS, and a server may abort deliberately.
+    "BUS",
+    "ABRT",
+];
+/// The reports of any other sanitizer that are defects.
+const SANITIZER_DEFECTS: [&str; 3] = ["SEGV", "FPE", "heap-use-"];
+/// The exceptions of C++ that correspond to the runtime errors of Go. A server may stop deliberately with any other.
+const CXX_DEFECTS: [&str; 4] = [
+    "out_of_range",
+    "bad_optional_access",
+    "bad_variant_access",
+    "bad_function_call",
 ];
 
 /// Phrases that report a failure to allocate memory or a thread, whose stack needs memory.
@@ -95,6 +126,24 @@ impl Cause {
             || self == Self::DiskError && words.any(|word| word == "eio")
     }
 
+    /// Whether a line gives a reason for an abort other than this condition.
+    fn is_unrelated_abort(self, line: &str) -> bool {
+        let is_runtime_error = continues_with(
+            line,
+            "terminate called after throwing an instance of 'std::",
+            &CXX_DEFECTS,
+        );
+        match self {
+            Self::Memory => {
+                // An assertion may check the allocation itself.
+                let is_related = self.is_named_in(line) || line.contains("alloc") || line.contains("thread");
+                is_runtime_error || is_failed_assert(line) && !is_related
+            }
+            Self::DiskError => is_runtime_error,
+            Self::Corruption => false,
+        }
+    }
+
     /// Whether a process that logged `lines` since the injection stopped because of this condition. If they are
     /// partial, it has another log that cannot be read.
     pub(crate) fn explains(self, status: ExitStatus, lines: &[String], are_partial: bool) -> bool {
@@ -114,6 +163,7 @@ impl Cause {
         }
         match status.signal().or(code.map(|code| code - SIGNAL_BASE)) {
             Some(libc::SIGSEGV | libc::SIGFPE | libc::SIGSYS) => false,
+            Some(libc::SIGABRT) if lines.iter().any(|line| self.is_unrelated_abort(line)) => false,
             // Runtimes report a failed allocation in many ways: Rust may panic, and V8 executes a trap instruction.
             _ if self == Self::Memory => is_named,
             Some(libc::SIGILL | libc::SIGTRAP) => false,
@@ -130,6 +180,15 @@ impl Cause {
 fn is_defect(line: &str) -> bool {
     // `perror("malloc()")` begins like a heap error.
     DEFECTS.iter().any(|start| line.starts_with(start)) && !line.ends_with("Cannot allocate memory")
+        || continues_with(line, "Sanitizer: ", &SANITIZER_DEFECTS)
+        || SANITIZERS
+            .iter()
+            .any(|marker| line.contains(marker) && !continues_with(line, marker, &SANITIZER_CONDITIONS))
+}
+
+fn continues_with(line: &str, marker: &str, kinds: &[&str]) -> bool {
+    line.split_once(marker)
+        .is_some_and(|(_, rest)| kinds.iter().any(|kind| rest.starts_with(kind)))
 }
 
 /// The message of a panic or fatal error of Go.
@@ -153,7 +212,11 @@ fn is_part_of_panic(line: &str, message: &str) -> bool {
 
 /// Whether a line reports a panic of Rust or a failed `assert` of C, either of which can end in SIGABRT.
 fn is_failed_check(line: &str) -> bool {
-    line.contains("panicked at") || line.contains("Assertion `") && line.ends_with("' failed.")
+    line.contains("panicked at") || is_failed_assert(line)
+}
+
+fn is_failed_assert(line: &str) -> bool {
+    line.contains("Assertion `") && line.ends_with("' failed.")
 }
 
 #[cfg(test)]
@@ -233,6 +296,64 @@ mod tests {
                 (134, "out of memory, retrying\nfree(): invalid pointer", false),
                 (139, "out of memory, retrying", false),
             ],
+        );
+    }
+
+    #[test]
+    fn a_defect_that_a_runtime_reports_is_a_crash_after_a_handled_error() {
+        let uncaught = |name: &str| format!("terminate called after throwing an instance of 'std::{name}'");
+        for (cause, warning) in [
+            (Cause::Memory, "out of memory"),
+            (Cause::DiskError, "no space left"),
+        ] {
+            for (code, line, expected) in [
+                (
+                    1,
+                    "==7==ERROR: AddressSanitizer: heap-use-after-free on address",
+                    false,
+                ),
+                (1, "==7==ERROR: AddressSanitizer: SEGV on unknown address", false),
+                (
+                    1,
+                    "==7==ERROR: AddressSanitizer: out of memory: allocator is trying",
+                    true,
+                ),
+                (
+                    1,
+                    "==7==ERROR: AddressSanitizer: container-overflow on address",
+                    false,
+                ),
+                (
+                    1,
+                    "==7==WARNING: MemorySanitizer: use-of-uninitialized-value",
+                    false,
+                ),
+                (
+                    1,
+                    "==7==ERROR: AddressSanitizer failed to allocate 0x1000 bytes",
+                    true,
+                ),
+                (
+                    1,
+                    "==7==ERROR: AddressSanitizer: requested allocation size 0x1",
+                    true,
+                ),
+                (1, "==7==ERROR: AddressSanitizer: BUS on unknown address", true),
+                (1, "SUMMARY: MemorySanitizer: out-of-memory", true),
+                (134, "#  SIGSEGV (0xb) at pc=0x1, pid=7, tid=8", false),
+                (134, "#  SIGBUS (0x7) at pc=0x1, pid=7, tid=8", true),
+                (134, uncaught("out_of_range").as_str(), false),
+                (134, uncaught("runtime_error").as_str(), true),
+                (134, "db: a.c:1: main: Assertion `count == 0' failed.", false),
+                (134, r#"{"s":"F","c":"ASSERT","msg":"Fatal assertion"}"#, true),
+                (134, "InnoDB: Assertion failure in file os0file.cc", true),
+            ] {
+                check(cause, &[(code, format!("{warning}\n{line}").as_str(), expected)]);
+            }
+        }
+        check(
+            Cause::Memory,
+            &[(134, "out of memory\nAssertion `allocated' failed.", true)],
         );
     }
 
