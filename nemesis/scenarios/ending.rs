@@ -242,9 +242,12 @@ pub(crate) fn memory() -> Outcome {
     ensure_proven(&fault.evidence_after(arena)?)?;
     cluster.wait_until_answers(LEADER)?;
 
-    // A death that does not name the want of memory is a finding.
+    // An exit without an out-of-memory message since the injection is a crash.
     let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
     let mut stream = connect()?;
+    let logs = cluster.processes.logs(LEADER).ok_or("it has no logs")?;
+    let mut stderr = std::fs::File::options().append(true).open(logs.stderr)?;
+    stderr.write_all(b"will exit when out of memory\n")?;
     fault.start(arena)?;
     stream.write_all(b"die 3\n")?;
     cluster.wait_for_death(LEADER)?;

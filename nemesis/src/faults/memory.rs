@@ -15,14 +15,12 @@ use splitbrain_clock::real;
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError, is_excused};
 use crate::node::Node;
-use crate::process::{Cause, Death, LogMark, Memory, NodeState, ProcessError};
+use crate::process::{Cause, Death, LATE_EXIT, LogMark, Memory, NodeState, ProcessError};
 
 /// How long a process takes to exit, on an idle CPU, if an allocation failed just before the limit was lifted.
 const LAST_GASP: Duration = Duration::from_millis(50);
 /// The limit on that wait on a busy machine, where it continues while any thread of the process is runnable.
 const LAST_GASP_MAX: Duration = Duration::from_secs(2);
-/// How long after the fault a process that logged a failed allocation may exit, for example after a heap dump.
-const LATE_EXIT: Duration = Duration::from_secs(5);
 
 /// A memory exhaustion fault.
 pub(super) struct NoMemory {

@@ -20,9 +20,9 @@ pub struct Death {
     /// Its exit status.
     pub status: ExitStatus,
     /// The last lines that it wrote to stderr, or to stdout if stderr is empty. Under a memory fault, a line
-    /// of any log that reports a failed allocation precedes them.
+    /// of any log that reports a failed allocation precedes them. So may a `[FATAL]` line of stdout.
     pub last_lines: Vec<String>,
-    /// Whether it had been denied memory by a fault.
+    /// Whether it had been denied memory by a fault, and reported a failed allocation since then.
     pub had_no_memory: bool,
 }
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use procfs::FromRead as _;
@@ -19,6 +19,8 @@ use super::{
 
 /// The limit during the fault, in bytes, which is less than any process has mapped.
 const NOTHING: u64 = 4096;
+/// How long after the fault a process that logged a failed allocation may exit, for example after a heap dump.
+pub(crate) const LATE_EXIT: Duration = Duration::from_secs(5);
 
 /// The private writable memory of a node's processes, as the kernel reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,7 +126,10 @@ impl NodeProcess {
     pub fn deny_memory(&mut self) -> Result<u32, ProcessError> {
         self.wait_until_begun()?;
         let pid = self.memory()?.pid;
-        self.logs_at_denial = LogMark::new(self.all_logs(), self.disk.as_ref());
+        // The previous fault may still cause an exit.
+        if self.memory_restored.is_none_or(|at| at.elapsed() >= LATE_EXIT) {
+            self.logs_at_denial = LogMark::new(self.all_logs(), self.disk.as_ref());
+        }
         let deadline = Instant::now() + SIGNAL_PATIENCE;
         loop {
             let mut free = self.limits()?;
@@ -177,6 +182,7 @@ impl NodeProcess {
                 .filter(|(now, before)| now.limit != *before)
                 .collect();
             if changed.is_empty() {
+                self.memory_restored = Some(Instant::now());
                 return Ok(());
             }
             if Instant::now() >= deadline {

@@ -39,6 +39,7 @@ pub use death::Death;
 pub use descendants::Exited;
 pub(crate) use log_mark::{LogMark, matches_log};
 pub use log_tail::{fatal_message, last_lines, reason_for_exit};
+pub(crate) use memory::LATE_EXIT;
 pub use memory::Memory;
 pub use nodes::{NodeProcesses, Nodes};
 pub use preload::find_faketime;
@@ -182,6 +183,8 @@ pub struct NodeProcess {
     logs_before: log_tail::Lengths,
     /// The end of all logs when it was last denied memory.
     logs_at_denial: LogMark,
+    /// When its memory limits were last restored.
+    memory_restored: Option<Instant>,
     clock: Option<ClockControl>,
     disk: Option<Disk>,
     data: Option<DataDirectory>,
@@ -223,6 +226,7 @@ impl NodeProcess {
             other_logs: Vec::new(),
             logs_before: log_tail::Lengths::default(),
             logs_at_denial: LogMark::default(),
+            memory_restored: None,
             clock: None,
             disk: None,
             data: None,
@@ -333,6 +337,7 @@ impl NodeProcess {
             return Err(ProcessError::Running(self.node));
         }
         self.logs_before = log_tail::Lengths::of(&self.logs);
+        self.memory_restored = None;
         self.descendants.iter_mut().for_each(Descendants::restart);
         if let Some(clock) = &self.clock {
             clock.started(0);

@@ -72,11 +72,17 @@ impl NodeProcess {
         status: ExitStatus,
     ) -> ProcessError {
         let mut last_lines = self.logs_before.last_lines(&self.logs);
-        let had_no_memory = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty());
+        let was_denied = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty());
+        let since_denial = match was_denied {
+            true => self.logs_at_denial.lines(),
+            false => Vec::new(),
+        };
+        // The last lines may precede the injection, and omit the other logs.
+        let had_no_memory = Cause::Memory.explains(status, &since_denial, false);
         // A failed allocation may be handled, and does not explain a later segmentation fault.
         let is_deliberate = status.signal().is_none_or(|it| it == Signal::SIGABRT as i32);
         if had_no_memory && is_deliberate && !last_lines.iter().any(|line| Cause::Memory.is_named_in(line)) {
-            let mut lines = self.logs_at_denial.lines().into_iter();
+            let mut lines = since_denial.into_iter();
             if let Some(line) = lines.rfind(|line| Cause::Memory.is_named_in(line)) {
                 last_lines.insert(0, line);
             }
