@@ -106,10 +106,10 @@ fn limit(pid: u32) -> std::io::Result<String> {
     Ok(line.unwrap_or_default().to_owned())
 }
 
-/// The child that writes is denied memory with the node, and is given it back.
+/// The limits of the children are lowered and restored with the node's.
 fn without_memory(node: &mut NodeProcess) -> Outcome {
     let pid = node.pid()?;
-    // The oldest child is the one that writes.
+    // The oldest child is the one that starts processes.
     let child = others(pid)?
         .iter()
         .map(|(pid, _)| *pid)
@@ -123,6 +123,8 @@ fn without_memory(node: &mut NodeProcess) -> Outcome {
         "{memory:?}"
     );
     ensure!(limit(child)? != before, "a child may have more memory");
+    // It is a shell, whose programs must still start.
+    ensure!(!limit(child)?.contains(" 4096 "), "a shell was denied memory");
     node.give_back_memory()?;
     let memory = node.memory()?;
     ensure!(memory.denied == 0, "{memory:?}");

@@ -3,8 +3,8 @@
 //! A node may continue, or exit with an out-of-memory message. Such an exit is expected, and the node is restarted when
 //! the fault ends. A node that has logged such a message may also exit shortly afterwards.
 //!
-//! The fault is confirmed if the kernel reports that each process is above its limit until the end, or if the first
-//! process exited with such a message. After healing, the kernel must report that the limit is lifted, or a new process
+//! The fault is confirmed if the kernel reports that each limited process is above its limit until the end, or if
+//! they exited with such a message. After healing, the kernel must report that the limit is lifted, or a new process
 //! must run.
 
 use std::thread;
@@ -51,8 +51,32 @@ impl NoMemory {
         }
     }
 
-    fn look(arena: Arena<'_>, node: Node, pid: u32, evidence: &mut Evidence) -> Result<(), FaultError> {
+    /// Whether the node has logged a failed allocation since the injection.
+    fn has_logged_failure(&self, node: Node) -> bool {
+        let marks = self.logs.iter().filter(|(of, _)| *of == node);
+        marks
+            .flat_map(|(_, mark)| mark.lines())
+            .any(|line| Cause::Memory.is_named_in(&line))
+    }
+
+    fn look(
+        &self,
+        arena: Arena<'_>,
+        node: Node,
+        pid: u32,
+        evidence: &mut Evidence,
+    ) -> Result<(), FaultError> {
         match arena.nodes.memory(node) {
+            // A script may have restarted the server, which is not limited yet.
+            Ok(memory) if memory.pid == pid && memory.denied == 0 && self.has_logged_failure(node) => {
+                evidence.add(true, format!("{node} logged a failed allocation"));
+            }
+            Ok(memory) if memory.pid == pid && memory.processes == 0 => {
+                evidence.add(
+                    true,
+                    format!("{node} ran only its supervisor at the end of the fault"),
+                );
+            }
             Ok(memory) if memory.pid == pid => {
                 let Memory {
                     processes,
@@ -150,10 +174,20 @@ impl Fault for NoMemory {
         Ok(self.struck.iter().map(|(node, _)| *node).collect())
     }
 
+    fn keep_up(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
+        for (node, _) in &self.struck {
+            match arena.nodes.limit_new_programs(*node) {
+                Ok(()) | Err(ProcessError::NotRunning(_) | ProcessError::Died(_)) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
         for (node, pid) in &self.struck {
-            Self::look(arena, *node, *pid, &mut evidence)?;
+            self.look(arena, *node, *pid, &mut evidence)?;
         }
         for death in &self.too_late {
             evidence.add(false, format!("{death}; it could not be denied memory"));
@@ -185,11 +219,7 @@ impl Fault for NoMemory {
         self.after = self.observe_healing(arena)?;
         let deadline = Instant::now() + LATE_EXIT;
         for (node, pid) in &self.healed {
-            let marks = self.logs.iter().filter(|(of, _)| of == node);
-            if marks
-                .flat_map(|(_, mark)| mark.lines())
-                .any(|line| Cause::Memory.is_named_in(&line))
-            {
+            if self.has_logged_failure(*node) {
                 self.exiting.push((*node, *pid, deadline));
             }
         }

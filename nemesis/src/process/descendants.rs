@@ -5,6 +5,8 @@
 //! - was killed by a signal that reports a program error, such as SIGSEGV; or
 //! - is a server, and failed without having been asked to stop. A server runs a program that listened on a TCP port, at any node,
 //!   before the first fault. Programs that listen only during set-up or a state transfer are no servers.
+//!
+//! A program that inherits the limit of a memory fault dies from SIGSEGV while it is loaded, which is not a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -42,6 +44,17 @@ const STOP_REQUESTS: [i32; 2] = [libc::SIGTERM, libc::SIGINT];
 const SOCKETS_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a process counts as new: it may still execute another program, or open its port.
 const NEW: Duration = Duration::from_secs(3);
+
+/// The kernel's flag of a process that has not executed a program since it was forked.
+const PF_FORKNOEXEC: u32 = 0x40;
+
+/// A fork that has not executed a program after this time is a worker. Two scans alone may be less than 1 ms apart.
+const EXEC_MAX: Duration = Duration::from_millis(50);
+
+/// Whether a process with these kernel flags, which was first seen `age` ago, continues to run its parent's program.
+fn is_worker(flags: u32, age: Duration) -> bool {
+    flags & PF_FORKNOEXEC != 0 && age >= real(EXEC_MAX)
+}
 
 /// A process of a node, other than its first, that has exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,6 +117,9 @@ struct Process {
     parent: u32,
     seen: Instant,
     listens: bool,
+    /// Whether it started during a memory fault, is not a worker, and was never seen sleeping, which the dynamic linker
+    /// does not do.
+    may_fail_to_load: bool,
 }
 
 /// The processes of a node, other than its first.
@@ -121,6 +137,8 @@ pub(super) struct Descendants {
     servers_elsewhere: BTreeSet<String>,
     /// Exits since the node was started that are no crashes, but may explain why it does not respond: the last of each program.
     pub(super) suspects: Vec<Exited>,
+    /// Whether a memory fault is active.
+    pub(super) is_memory_limited: bool,
 }
 
 impl Descendants {
@@ -187,6 +205,9 @@ impl Descendants {
                 Some(stat) if stat.comm != process.program.name => Program::of(pid, stat.comm.clone()),
                 _ => process.program.clone(),
             };
+            let is_fork = zombie
+                .as_ref()
+                .is_some_and(|stat| stat.flags & PF_FORKNOEXEC != 0);
             let status = zombie
                 .and_then(|stat| stat.exit_code)
                 .or_else(|| reaped_status(&process.pidfd));
@@ -196,6 +217,10 @@ impl Descendants {
                 pid,
                 status: status.map(ExitStatus::from_raw),
             };
+            let signal = exited.status.and_then(|status| status.signal());
+            if process.may_fail_to_load && !is_fork && signal == Some(libc::SIGSEGV) {
+                continue;
+            }
             if exited.is_crash() {
                 return Some(exited);
             }
@@ -230,13 +255,18 @@ impl Descendants {
                     parent,
                     seen: Instant::now(),
                     listens: false,
+                    may_fail_to_load: self.is_memory_limited,
                 };
                 self.running.insert(*pid, process);
             }
         }
         self.scanned = pids;
         for (pid, process) in &mut self.running {
-            if process.seen.elapsed() < real(NEW)
+            let age = process.seen.elapsed();
+            process.may_fail_to_load = process.may_fail_to_load
+                && !threads::is_waiting(*pid)
+                && !threads::stat(*pid).is_ok_and(|stat| is_worker(stat.flags, age));
+            if age < real(NEW)
                 && let Some(name) = name_of(*pid).filter(|name| *name != process.program.name)
             {
                 process.program = Program::of(*pid, name);
@@ -362,5 +392,12 @@ mod tests {
             };
             assert_eq!(exited.is_crash(), expected, "{exited:?}");
         }
+    }
+
+    #[test]
+    fn only_a_fork_that_executes_no_program_is_a_worker() {
+        assert!(is_worker(PF_FORKNOEXEC, real(EXEC_MAX)));
+        assert!(!is_worker(PF_FORKNOEXEC, Duration::ZERO));
+        assert!(!is_worker(0, real(EXEC_MAX)));
     }
 }

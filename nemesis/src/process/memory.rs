@@ -1,10 +1,14 @@
 //! Preventing a node from allocating more memory. The limit applies to each of its processes, and their new children
 //! inherit it.
 //!
+//! A program that inherits the limit dies from SIGSEGV while it is loaded, so the supervisor and shells are exempt. Their
+//! limit is lowered only nominally, which identifies their new children and makes the supervisor postpone restarts.
+//! A program that they start during the fault is limited later, unless it is a short-lived helper.
+//!
 //! Limits are set by process ID. The kernel assigns IDs sequentially, so that of a process that has just exited is not
 //! reused yet.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
 use std::time::{Duration, Instant};
 use std::{fs, io};
@@ -19,6 +23,11 @@ use super::{
 
 /// The limit during the fault, in bytes, which is less than any process has mapped.
 const NOTHING: u64 = 4096;
+/// A finite limit that no process reaches.
+const UNREACHABLE: u64 = 1 << 62;
+/// How long a program that starts during the fault stays exempt after it is first seen sleeping. A helper of a script,
+/// such as `df`, exits sooner.
+const HELPER_MAX: Duration = Duration::from_millis(250);
 /// How long after the fault a process that logged a failed allocation may exit, for example after a heap dump.
 pub(crate) const LATE_EXIT: Duration = Duration::from_secs(5);
 
@@ -27,7 +36,8 @@ pub(crate) const LATE_EXIT: Duration = Duration::from_secs(5);
 pub struct Memory {
     /// The first process.
     pub pid: u32,
-    /// The number of the node's processes.
+    /// The number of the node's processes. Those that are exempt from a fault count only if it affects no other, and
+    /// an exempt supervisor never counts.
     pub processes: usize,
     /// The number of those that cannot allocate more.
     pub denied: usize,
@@ -53,6 +63,16 @@ impl Limit {
     fn is_denied(&self) -> bool {
         self.limit
             .is_some_and(|limit| limit <= NOTHING || limit < self.mapped)
+    }
+
+    /// The limit that replaces this one if the process is exempt.
+    fn nominal(&self) -> u64 {
+        self.limit.unwrap_or(UNREACHABLE).saturating_sub(1)
+    }
+
+    /// Whether the process is exempt, or was started by one that is, given the original limits.
+    fn is_exempt(&self, originals: &[Self]) -> bool {
+        originals.iter().any(|it| self.limit == Some(it.nominal()))
     }
 
     fn of(pid: u32) -> io::Result<Self> {
@@ -94,6 +114,17 @@ impl Limit {
     }
 }
 
+/// The exempt programs of a node, each with the time at which it was first seen sleeping.
+#[derive(Debug, Default)]
+pub(super) struct ExemptPrograms(BTreeMap<u32, Instant>);
+
+impl ExemptPrograms {
+    /// Whether a program that is sleeping at `now` has outlasted a helper.
+    fn is_due(&mut self, pid: u32, now: Instant) -> bool {
+        now.duration_since(*self.0.entry(pid).or_insert(now)) >= HELPER_MAX
+    }
+}
+
 impl NodeProcess {
     /// The memory usage of all its processes.
     ///
@@ -102,8 +133,13 @@ impl NodeProcess {
     pub fn memory(&mut self) -> Result<Memory, ProcessError> {
         let deadline = Instant::now() + SIGNAL_PATIENCE;
         loop {
-            let (pid, limits) = (self.pid()?, self.limits()?);
+            let (pid, mut limits) = (self.pid()?, self.limits()?);
             if !limits.is_empty() {
+                let originals = self.original_limits();
+                match limits.iter().all(|it| it.is_exempt(originals)) {
+                    true => limits.retain(|it| !self.is_supervisor(pid, it.pid)),
+                    false => limits.retain(|it| !it.is_exempt(originals)),
+                }
                 return Ok(Memory {
                     pid,
                     processes: limits.len(),
@@ -124,16 +160,20 @@ impl NodeProcess {
     /// # Errors
     /// If it is not running, has crashed, or a system call fails.
     pub fn deny_memory(&mut self) -> Result<u32, ProcessError> {
-        self.wait_until_begun()?;
+        let loaded = self.wait_until_begun()?;
         let pid = self.memory()?.pid;
         // The previous fault may still cause an exit.
         if self.memory_restored.is_none_or(|at| at.elapsed() >= LATE_EXIT) {
             self.logs_at_denial = LogMark::new(self.all_logs(), self.disk.as_ref());
         }
+        self.exempt_programs = ExemptPrograms::default();
+        if let Some(others) = &mut self.descendants {
+            others.is_memory_limited = true;
+        }
         let deadline = Instant::now() + SIGNAL_PATIENCE;
         loop {
             let mut free = self.limits()?;
-            free.retain(|limit| !limit.is_denied());
+            free.retain(|limit| !limit.is_denied() && !limit.is_exempt(self.original_limits()));
             if free.is_empty() {
                 return Ok(pid);
             }
@@ -142,16 +182,37 @@ impl NodeProcess {
             }
             // Each may have started a child before it was limited, so the loop scans again.
             for limit in free {
-                if let State::Up { denied, .. } = &mut self.state
-                    && denied.iter().all(|known| known.pid != limit.pid)
-                {
-                    denied.push(limit);
+                if let State::Up { denied, .. } = &mut self.state {
+                    // The process may have changed its limit since an earlier fault.
+                    match denied.iter().position(|known| known.pid == limit.pid) {
+                        Some(index) => denied[index] = limit,
+                        None => denied.push(limit),
+                    }
                 }
+                let is_exempt = self.is_launcher(pid, limit.pid) || !loaded.contains(&limit.pid);
+                limit
+                    .set(Some(if is_exempt { limit.nominal() } else { NOTHING }))
+                    .map_err(|source| self.io("setting the memory limit", source))?;
+            }
+        }
+    }
+
+    /// Limits the programs that exempt processes have started during the fault, once they have finished loading.
+    pub(super) fn limit_new_programs(&mut self) -> Result<(), ProcessError> {
+        let first = self.pid()?;
+        for limit in self.limits()? {
+            // The order matters: a sleeping shell may begin to load a program between the two checks.
+            if limit.is_exempt(self.original_limits())
+                && !self.is_launcher(first, limit.pid)
+                && threads::is_waiting(limit.pid)
+                && self.exempt_programs.is_due(limit.pid, Instant::now())
+            {
                 limit
                     .set(Some(NOTHING))
                     .map_err(|source| self.io("setting the memory limit", source))?;
             }
         }
+        Ok(())
     }
 
     /// Restores its previous memory limits, if they were lowered.
@@ -177,12 +238,15 @@ impl NodeProcess {
                     .limit
             };
             let changed: Vec<(Limit, Option<u64>)> = (limits.into_iter())
-                .filter(Limit::is_denied)
+                .filter(|now| now.is_denied() || now.is_exempt(denied))
                 .map(|now| (now, before(&now)))
                 .filter(|(now, before)| now.limit != *before)
                 .collect();
             if changed.is_empty() {
                 self.memory_restored = Some(Instant::now());
+                if let Some(others) = &mut self.descendants {
+                    others.is_memory_limited = false;
+                }
                 return Ok(());
             }
             if Instant::now() >= deadline {
@@ -192,6 +256,13 @@ impl NodeProcess {
                 now.set(before)
                     .map_err(|source| self.io("lifting the memory limit", source))?;
             }
+        }
+    }
+
+    fn original_limits(&self) -> &[Limit] {
+        match &self.state {
+            State::Up { denied, .. } => denied,
+            State::Down | State::Died(_) => &[],
         }
     }
 
@@ -216,8 +287,10 @@ impl NodeProcess {
 
     /// Waits until all its processes have finished loading. glibc's dynamic linker crashes silently if it cannot
     /// allocate memory. Unlike a program, it never sleeps, so a sleeping process has finished loading.
-    fn wait_until_begun(&mut self) -> Result<(), ProcessError> {
+    /// Returns the processes that have, which excludes any that a script has started just now.
+    fn wait_until_begun(&mut self) -> Result<BTreeSet<u32>, ProcessError> {
         let looked = Instant::now();
+        let mut oldest: Option<Vec<u32>> = None;
         let mut begun = BTreeSet::new();
         loop {
             let first = self.pid()?;
@@ -227,9 +300,12 @@ impl NodeProcess {
             if matches!(&self.state, State::Up { since, .. } if since.elapsed() < BEGINNING_MAX) {
                 all.push(first);
             }
+            let present_at_first = oldest.get_or_insert_with(|| all.clone());
             begun.extend(all.iter().copied().filter(|pid| threads::is_waiting(*pid)));
             if all.iter().all(|pid| begun.contains(pid)) || looked.elapsed() >= BEGINNING_MAX {
-                return Ok(());
+                // A busy process may never sleep.
+                begun.extend(present_at_first.iter().copied().chain([first]));
+                return Ok(begun);
             }
             thread::sleep(SIGNAL_POLL);
         }
@@ -258,7 +334,31 @@ mod tests {
     }
 
     #[test]
+    fn an_exempt_process_is_identified_by_its_limit_and_can_allocate() {
+        let with = |limit: Option<u64>| Limit {
+            pid: 7,
+            mapped: 1 << 20,
+            limit,
+            limit_max: None,
+        };
+        for original in [with(None), with(Some(1 << 30))] {
+            let exempt = with(Some(original.nominal()));
+            assert!(exempt.is_exempt(&[original]) && !exempt.is_denied());
+            assert!(!original.is_exempt(&[original]) && !with(Some(NOTHING)).is_exempt(&[original]));
+        }
+    }
+
+    #[test]
     fn a_process_that_is_not_there_has_none() {
         assert!(Limit::of(u32::MAX).is_err());
+    }
+
+    #[test]
+    fn a_new_program_is_limited_only_if_it_outlasts_a_helper() {
+        let (mut programs, start) = (ExemptPrograms::default(), Instant::now());
+        assert!(!programs.is_due(7, start));
+        assert!(!programs.is_due(7, start + HELPER_MAX / 2));
+        assert!(programs.is_due(7, start + HELPER_MAX));
+        assert!(!programs.is_due(8, start + HELPER_MAX));
     }
 }

@@ -15,6 +15,7 @@ mod log_tail;
 mod memory;
 mod nodes;
 mod preload;
+mod programs;
 mod reap;
 mod threads;
 mod throttle;
@@ -54,7 +55,7 @@ use crate::network::Namespace;
 use crate::node::Node;
 use descendants::Descendants;
 use group::Group;
-use memory::Limit;
+use memory::{ExemptPrograms, Limit};
 use throttle::Gate;
 
 /// The environment variable that tells a supervisor that its node starts with a corrupted file, and is expected to exit.
@@ -185,6 +186,7 @@ pub struct NodeProcess {
     logs_at_denial: LogMark,
     /// When its memory limits were last restored.
     memory_restored: Option<Instant>,
+    exempt_programs: ExemptPrograms,
     clock: Option<ClockControl>,
     disk: Option<Disk>,
     data: Option<DataDirectory>,
@@ -195,6 +197,8 @@ pub struct NodeProcess {
     descendants: Option<Descendants>,
     /// Whether a death is attributed to the name that the first process has when it exits.
     names_program: bool,
+    /// Whether the first process is a supervisor of the harness.
+    has_supervisor: bool,
     /// Whether only the first process receives SIGTERM, and stops the others.
     forwards_termination: bool,
     state: State,
@@ -227,6 +231,7 @@ impl NodeProcess {
             logs_before: log_tail::Lengths::default(),
             logs_at_denial: LogMark::default(),
             memory_restored: None,
+            exempt_programs: ExemptPrograms::default(),
             clock: None,
             disk: None,
             data: None,
@@ -234,6 +239,7 @@ impl NodeProcess {
             gate: Gate::default(),
             descendants: None,
             names_program: false,
+            has_supervisor: false,
             forwards_termination: false,
             state: State::Down,
         })
@@ -297,6 +303,7 @@ impl NodeProcess {
     #[must_use]
     pub fn supervising(mut self, is_supervisor: bool) -> Self {
         self.names_program |= is_supervisor;
+        self.has_supervisor = is_supervisor;
         self
     }
 

@@ -56,6 +56,13 @@ pub trait Nodes: Sync {
     /// # Errors
     /// See [`NodeProcess::deny_memory`].
     fn deny_memory(&self, node: Node) -> Result<u32, ProcessError>;
+    /// Extends the limit of [`deny_memory`](Self::deny_memory) to the programs that the node has started since.
+    ///
+    /// # Errors
+    /// If it is not running, has crashed, or a system call fails.
+    fn limit_new_programs(&self, _node: Node) -> Result<(), ProcessError> {
+        Ok(())
+    }
     /// Restores a node's memory limits.
     ///
     /// # Errors
@@ -281,6 +288,10 @@ impl Nodes for NodeProcesses {
 
     fn deny_memory(&self, node: Node) -> Result<u32, ProcessError> {
         self.with(node, NodeProcess::deny_memory)
+    }
+
+    fn limit_new_programs(&self, node: Node) -> Result<(), ProcessError> {
+        self.with(node, NodeProcess::limit_new_programs)
     }
 
     fn give_back_memory(&self, node: Node) -> Result<(), ProcessError> {

@@ -480,8 +480,8 @@ impl Supervisor<'_> {
             .map_or(libc::SIGTERM, Entered::stop_signal);
         let must_forward =
             self.container.is_some() && is_terminating() && !std::mem::replace(&mut self.has_forwarded, true);
-        // A program that inherits the limit of a memory fault dies from SIGSEGV in the dynamic linker.
-        // That may be noticed only after the limit is lifted.
+        // A process that is restarted during a memory fault would escape it. A program that a limited process starts
+        // dies from SIGSEGV in the dynamic linker, which may be noticed only after the limit is lifted.
         let is_limited = memory_limit() < self.memory_limit;
         let has_memory = !std::mem::replace(&mut self.was_limited, is_limited) && !is_limited;
         // `corrupt-file` waits for the exit. Among several processes, the one that exits may not have read the file.
