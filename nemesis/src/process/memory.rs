@@ -108,6 +108,14 @@ impl Limit {
         };
         let pid = pid.ok_or(io::ErrorKind::InvalidInput)?;
         match prlimit(Some(pid), Resource::Data, limit).map_err(io::Error::from) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Err(io::Error::new(
+                error.kind(),
+                format!(
+                    "process {} belongs to another user, and changing its limits requires CAP_SYS_RESOURCE; grant that \
+                     capability (docker run --cap-add SYS_RESOURCE), run without root, or omit the fault `memory`",
+                    self.pid
+                ),
+            )),
             Err(error) if !threads::is_gone(&error) => Err(error),
             _ => Ok(()),
         }
