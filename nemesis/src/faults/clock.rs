@@ -89,6 +89,8 @@ pub(super) struct Clock {
     claims: Vec<ClockClaim>,
     /// The chosen nodes that did not execute the command, with the reason.
     refused: Vec<(Node, String)>,
+    /// The nodes whose programs ignored libfaketime at the injection. They may have stopped by the end of the fault.
+    unaffected: Vec<Node>,
     worker: Option<(StopRequest, JoinHandle<Vec<Struck>>)>,
 }
 
@@ -118,6 +120,7 @@ impl Clock {
             struck: Vec::new(),
             claims: Vec::new(),
             refused: Vec::new(),
+            unaffected: Vec::new(),
             worker: None,
         }
     }
@@ -171,6 +174,10 @@ impl Fault for Clock {
         // Take readings before another fault can affect these nodes. Without them, the skew cannot be confirmed.
         thread::sleep(self.bend.settling());
         self.struck.iter_mut().for_each(|struck| struck.settle(self.bend));
+        let nodes = self.struck.iter().map(|struck| struck.node);
+        self.unaffected = nodes
+            .filter(|node| arena.nodes.ignores_libfaketime(*node))
+            .collect();
         let (stop, bend, struck) = (StopRequest::new(), self.bend, self.struck.clone());
         let requested = stop.clone();
         let worker = thread::Builder::new().name("clocks".to_owned());
@@ -179,11 +186,19 @@ impl Fault for Clock {
         Ok(self.struck.iter().map(|struck| struck.node).collect())
     }
 
-    fn evidence_during(&mut self, _arena: Arena<'_>) -> Result<Evidence, FaultError> {
+    fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         self.join();
         let mut evidence = Evidence::default();
         for struck in &self.struck {
             struck.weigh(self.bend, &mut evidence);
+            if self.unaffected.contains(&struck.node) || arena.nodes.ignores_libfaketime(struck.node) {
+                let sentence = format!(
+                    "libfaketime affects no program of {}, as happens with Go and static linking; remove \
+                     `libfaketime` from the system file",
+                    struck.node
+                );
+                evidence.add(false, sentence);
+            }
         }
         for (node, problem) in &self.refused {
             evidence.add(

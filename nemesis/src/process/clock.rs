@@ -139,6 +139,10 @@ impl ClockControl {
         }
     }
 
+    pub(super) fn is_preloaded(&self) -> bool {
+        matches!(self.means, Means::Preload(_))
+    }
+
     fn by(means: Means) -> Self {
         let claimed = Arc::default();
         Self { means, claimed }

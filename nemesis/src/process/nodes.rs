@@ -98,6 +98,11 @@ pub trait Nodes: Sync {
         false
     }
 
+    /// Whether its clock uses libfaketime, which affects none of its programs.
+    fn ignores_libfaketime(&self, _node: Node) -> bool {
+        false
+    }
+
     /// Its log files.
     fn logs(&self, node: Node) -> Option<LogFiles>;
 
@@ -314,6 +319,11 @@ impl Nodes for NodeProcesses {
         self.with(node, |process| Ok(process.clock().cloned()))
             .ok()
             .flatten()
+    }
+
+    fn ignores_libfaketime(&self, node: Node) -> bool {
+        self.with(node, |process| Ok(process.ignores_libfaketime()))
+            .unwrap_or_default()
     }
 
     fn logs(&self, node: Node) -> Option<LogFiles> {

@@ -6,6 +6,7 @@
 //! statically linked, are unaffected.
 
 use std::io;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -38,6 +39,28 @@ const READINGS_MAX: usize = 4;
 pub fn find_faketime() -> Option<PathBuf> {
     let candidates = FOLDERS.iter().map(|folder| Path::new(folder).join(LIBRARY));
     candidates.into_iter().find(|path| path.is_file())
+}
+
+/// Whether a process is known to read the clock without the library.
+pub(super) fn is_unaffected(pid: u32) -> bool {
+    fs::read_to_string(format!("/proc/{pid}/maps"))
+        .is_ok_and(|maps| !maps.is_empty() && !maps.contains(LIBRARY))
+        || section_names(&format!("/proc/{pid}/exe")).is_ok_and(|names| names.contains(".go.buildinfo"))
+}
+
+/// The table of section names of a 64-bit little-endian ELF file (elf(5)).
+fn section_names(path: &str) -> io::Result<String> {
+    let file = fs::File::open(path)?;
+    let number = |offset: u64, size: usize| {
+        let mut bytes = [0; 8];
+        file.read_exact_at(&mut bytes[..size], offset)?;
+        io::Result::Ok(u64::from_le_bytes(bytes))
+    };
+    // The fields are `e_shoff`, `e_shentsize` and `e_shstrndx`, and then `sh_size` and `sh_offset`.
+    let header = number(0x28, 8)?.saturating_add(number(0x3a, 2)? * number(0x3e, 2)?);
+    let mut names = vec![0; number(header.saturating_add(0x20), 2)? as usize];
+    file.read_exact_at(&mut names, number(header.saturating_add(0x18), 8)?)?;
+    Ok(String::from_utf8_lossy(&names).into_owned())
 }
 
 /// The wall clock of one node's program.
@@ -262,6 +285,13 @@ mod tests {
         clock.order(ClockOrder::Jump(-500_000)).unwrap_err();
         clock.started(0);
         assert_eq!(fs::read_to_string(&file).unwrap(), "-0.500000");
+    }
+
+    #[test]
+    fn only_a_known_program_is_unaffected() {
+        assert!(is_unaffected(std::process::id()) && !is_unaffected(u32::MAX));
+        let names = section_names("/proc/self/exe").unwrap();
+        assert!(names.contains(".text") && !names.contains(".go.buildinfo"));
     }
 
     #[test]

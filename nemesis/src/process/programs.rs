@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::NodeProcess;
+use super::{ClockControl, NodeProcess, preload};
 
 const SHELLS: [&str; 7] = ["sh", "ash", "bash", "dash", "ksh", "zsh", "busybox"];
 
@@ -21,6 +21,23 @@ impl NodeProcess {
     /// Whether `pid` is the supervisor or a shell.
     pub(super) fn is_launcher(&self, first: u32, pid: u32) -> bool {
         self.is_supervisor(first, pid) || is_shell(pid)
+    }
+
+    /// The first process and the others, if the node is running.
+    fn processes(&mut self) -> Option<(u32, Vec<u32>)> {
+        let first = self.pid().ok()?;
+        Some((first, self.group(first).others().ok()?))
+    }
+
+    /// Whether its clock uses libfaketime, and it runs programs of which that library affects none.
+    pub(super) fn ignores_libfaketime(&mut self) -> bool {
+        let is_preloaded = self.clock.as_ref().is_some_and(ClockControl::is_preloaded);
+        let Some((first, mut programs)) = self.processes().filter(|_| is_preloaded) else {
+            return false;
+        };
+        programs.push(first);
+        programs.retain(|pid| !self.is_launcher(first, *pid));
+        !programs.is_empty() && programs.into_iter().all(preload::is_unaffected)
     }
 }
 
