@@ -16,6 +16,8 @@ use crate::schedule::{FaultKind, FaultVariant};
 /// How long a stopped fault may take to end once all others are healed. A healthy cluster elects a leader and reaches
 /// agreement within a second or two.
 const OVER_LIMIT: Duration = Duration::from_secs(10);
+/// The same for a membership change after a crash. It may need the crashed node, which is not restarted.
+const OVER_LIMIT_AFTER_CRASH: Duration = Duration::from_secs(2);
 /// The polling interval during that wait.
 const OVER_POLL: Duration = Duration::from_millis(20);
 
@@ -151,7 +153,7 @@ impl Conductor<'_> {
     /// Waits until all stopped faults are healed, or the limit expires. A fault that is not healed by then shows that
     /// in its evidence.
     pub(super) fn wait_until_over(&mut self) -> Result<(), ConductError> {
-        let deadline = Instant::now() + real(OVER_LIMIT);
+        let began = Instant::now();
         loop {
             let going = |part: &Part<'_>| matches!(part.state, PartState::Going { .. });
             let left: Vec<usize> = (0..self.parts.len())
@@ -160,7 +162,12 @@ impl Conductor<'_> {
             if left.is_empty() {
                 return Ok(());
             }
-            if Instant::now() >= deadline {
+            let is_change = |index: &usize| self.parts[*index].event.variant.kind() == FaultKind::Membership;
+            let limit = match !self.deaths.is_empty() && left.iter().all(is_change) {
+                true => OVER_LIMIT_AFTER_CRASH,
+                false => OVER_LIMIT,
+            };
+            if began.elapsed() >= real(limit) {
                 return left.into_iter().try_for_each(|index| self.tell_stop(index));
             }
             left.into_iter().try_for_each(|index| self.advance(index))?;

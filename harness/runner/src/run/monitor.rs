@@ -105,7 +105,11 @@ impl Stage<'_> {
                         view.fell_silent.store(view.is_silent(), Ordering::Relaxed);
                     }
                     let cannot_change = changes.is_some_and(|it| it.error().is_some());
-                    if self.poll(sources)? || cannot_change || self.is_over(view, load, nemesis)? {
+                    // A crashed node is not restarted, so a change that needs it never completes.
+                    let is_blocked = elapsed >= time_limit
+                        && changes.is_some_and(Engine::is_replacing_servers)
+                        && !self.log.state().crashed.is_empty();
+                    if self.poll(sources)? || cannot_change || is_blocked || self.is_over(view, load, nemesis)? {
                         return Ok(());
                     }
                 }
