@@ -231,6 +231,17 @@ impl NodeProcesses {
         }
     }
 
+    /// The supervised nodes that now run processes whose crashes are not detected.
+    #[must_use]
+    pub fn with_unwatched_processes(&self) -> Vec<Node> {
+        let mut nodes = self.nodes();
+        nodes.retain(|node| {
+            self.with(*node, |process| Ok(process.has_unwatched_processes()))
+                .unwrap_or_default()
+        });
+        nodes
+    }
+
     /// See [`NodeProcess::symptoms`].
     #[must_use]
     pub fn symptoms(&self, node: Node) -> (Vec<Exited>, Vec<String>) {

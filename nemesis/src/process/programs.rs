@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{ClockControl, NodeProcess, preload};
+use super::{ClockControl, NodeProcess, preload, threads};
 
 const SHELLS: [&str; 7] = ["sh", "ash", "bash", "dash", "ksh", "zsh", "busybox"];
 
@@ -27,6 +27,17 @@ impl NodeProcess {
     fn processes(&mut self) -> Option<(u32, Vec<u32>)> {
         let first = self.pid().ok()?;
         Some((first, self.group(first).others().ok()?))
+    }
+
+    /// Whether it runs processes that its supervisor did not start, and whose crashes are therefore not detected.
+    pub(super) fn has_unwatched_processes(&mut self) -> bool {
+        let Some((first, others)) = self.processes().filter(|_| self.has_supervisor) else {
+            return false;
+        };
+        let is_indirect = |pid: u32| threads::stat(pid).is_ok_and(|stat| stat.ppid.cast_unsigned() != first);
+        others
+            .into_iter()
+            .any(|pid| is_indirect(pid) && !self.is_supervisor(first, pid))
     }
 
     /// Whether its clock uses libfaketime, and it runs programs of which that library affects none.

@@ -3,11 +3,23 @@
 //! A crash has the exit code of an error, not of a violation: no consistency claim says that processes never exit, and a host that
 //! is short of memory ends them too.
 
+use splitbrain_nemesis::node::{Node, names};
 use splitbrain_nemesis::process::{Death, Exited, Nodes as _, reason_for_exit};
+use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::EndedNode;
 
 use super::nodes::Cluster;
 use super::view::View;
+
+/// The limit of a run in which a child process could have crashed unnoticed.
+pub(crate) fn unwatched_limit(nodes: &[Node]) -> Option<Limit> {
+    let detail = format!(
+        "crashes of child processes on {} are detected only if a declared process exits too",
+        names(nodes)
+    );
+    let advice = "start the server with `exec`, or add its crash message to `forbidden-logs`".to_owned();
+    (!nodes.is_empty()).then(|| Limit::of_configuration("child-processes", detail, Some(advice)))
+}
 
 /// The nodes that crashed, as the results record them.
 pub(crate) fn ended(deaths: &[Death]) -> Vec<EndedNode> {

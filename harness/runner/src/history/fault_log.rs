@@ -41,6 +41,8 @@ pub(crate) struct State {
     pub(crate) missed: Vec<(u32, String)>,
     /// The nodes that have crashed.
     pub(crate) crashed: BTreeSet<Node>,
+    /// The nodes that ran undeclared processes at the start of the load.
+    pub(crate) unwatched: Vec<Node>,
     /// How long faults have been held for a failover, and whether one is held now.
     pub(crate) held: Duration,
     pub(crate) is_holding: bool,
@@ -84,6 +86,7 @@ impl NemesisLog {
     /// If it cannot be created.
     pub(crate) fn create(path: &Path) -> io::Result<Arc<Self>> {
         let state = State {
+            unwatched: Vec::new(),
             file: File::create(path)?,
             failed: false,
             failure: None,

@@ -334,6 +334,7 @@ impl<'a> Conclusion<'a> {
         all.extend(clocks::io_uring_limit());
         all.extend(clocks::stall_limit(test));
         all.extend(clocks::drift_limit(test));
+        all.extend(crashes::unwatched_limit(&self.recorded.log.state().unwatched));
         all.extend(limits::of_http());
         all.extend(disk_errors::idle_limits(&self.recorded.log.state().effects));
         all.extend(disk_errors::restart_limit(&self.recorded.log.state().effects));

@@ -9,6 +9,7 @@ use tokio::time::{self, Instant};
 use super::live::{AFTERWARDS, Stage, TICK, ticks};
 use super::progress::Snapshot;
 use super::sources::Sources;
+
 use crate::cluster::deployment::Kind;
 use crate::cluster::membership::Engine;
 use crate::cluster::view::View;
@@ -56,6 +57,8 @@ impl Stage<'_> {
         changes: Option<&Engine>,
     ) -> Result<()> {
         let started = Instant::now();
+        let unwatched = self.cluster.processes().with_unwatched_processes();
+        self.log.state().unwatched = unwatched;
         let era = self.system.era();
         let mut interrupted = self.interrupted.clone();
         let mut ticks = ticks();
