@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_nemesis::schedule::{Bursts, FaultKind, Intervals, Schedule};
+use splitbrain_nemesis::schedule::{
+    Bursts, FaultKind, FaultVariant, Intervals, Schedule, ScheduledFault, UpgradeVariant,
+};
 
 use super::combinations::{Counts, State};
 use super::crashes;
@@ -33,6 +35,11 @@ const DEFAULT_FAILOVERS: u64 = 12;
 const SHORT_TURNS: usize = 30;
 /// A start of this duration fits into the usual gap between two bursts.
 const QUICK_START_MS: u64 = 400;
+/// In a rolling upgrade, how long a node is down, and how long it serves before the next one stops.
+const UPGRADE_DOWN_MS: u64 = 300;
+const UPGRADE_GAP_MS: u64 = 700;
+/// Until a run has upgraded every node, bursts replace the third of this many turns.
+const UPGRADE_TURNS: usize = 6;
 
 /// Generates one run after the other.
 pub(super) struct Generator {
@@ -84,6 +91,9 @@ impl Generator {
             self.next_ms(times).min(left_ms.max(LOAD_MS)),
         );
         self.turn += 1;
+        if field.untested.awaits_upgrade() && self.turn % UPGRADE_TURNS == 3 {
+            strategy = Strategy::Bursts;
+        }
         if strategy.needs_leases() {
             if !field.has_leases() {
                 strategy = Strategy::Episodes(Shape::DeposedLeader);
@@ -124,6 +134,12 @@ impl Generator {
                 None => (Strategy::Bursts, self.bursts(field, times, load_ms)),
             },
         };
+        let upgrades_all = matches!(strategy, Strategy::Bursts) && field.untested.awaits_upgrade();
+        if upgrades_all {
+            let in_groups = field.system.spec().map_or(0, |file| file.group_nodes(true));
+            let nodes = trial.nodes + trial.observers + in_groups;
+            append_rolling_upgrade(&mut trial, nodes, times);
+        }
         let awaits_compaction = trial
             .planned
             .iter()
@@ -137,8 +153,8 @@ impl Generator {
         }
         Trial {
             strategy: strategy.name().to_owned(),
-            // Crashes follow the time that a cluster takes to start.
-            is_paced: matches!(strategy, Strategy::Crashes),
+            // Crashes and rolling upgrades follow the time that a cluster takes to start.
+            is_paced: upgrades_all || matches!(strategy, Strategy::Crashes),
             seed: self.random.below(u64::from(u32::MAX)),
             ..trial
         }
@@ -196,7 +212,11 @@ impl Generator {
         let random = &mut self.random;
         let workload = self.first.pop().unwrap_or_else(|| field.workload(random));
         let kinds = field.swarm(random);
-        let (nodes, observers) = field.cluster(&kinds, random);
+        let (mut nodes, observers) = field.cluster(&kinds, random);
+        if field.untested.awaits_upgrade() {
+            // Each node lengthens the rolling upgrade that follows.
+            nodes = field.sizes[0];
+        }
         let seed = random.below(u64::MAX);
         let as_run = || {
             let intervals = Intervals::for_time_limit(load_ms);
@@ -361,6 +381,20 @@ impl Generator {
     }
 }
 
+/// Extends a run by one upgrade for each of its `nodes`. Each upgrade selects the next node with the old version.
+fn append_rolling_upgrade(trial: &mut Trial, nodes: u16, times: Times) {
+    let variant = FaultVariant::Upgrade(UpgradeVariant::Forward);
+    for number in 0..nodes {
+        let start_ms = trial.load_ms;
+        let id = trial.schedule.events.len() as u32;
+        trial.schedule.events.push(ScheduledFault {
+            id,
+            ..ScheduledFault::new(variant, start_ms, start_ms + UPGRADE_DOWN_MS, u64::from(number))
+        });
+        trial.load_ms += UPGRADE_DOWN_MS + times.start_ms.max(times.failover_ms) + UPGRADE_GAP_MS;
+    }
+}
+
 #[cfg(test)]
 mod tests {
 
@@ -472,5 +506,18 @@ mod tests {
             };
             assert!(strategies(&field, 24).contains("bursts"));
         }
+    }
+
+    #[test]
+    fn a_rolling_upgrade_has_time_for_every_node() {
+        let mut trial = Trial {
+            load_ms: FIRST_MS,
+            ..Trial::default()
+        };
+        append_rolling_upgrade(&mut trial, 5, Times::FAST);
+        let events = &trial.schedule.events;
+        assert_eq!(Vec::from_iter(events.iter().map(|it| it.id)), [0, 1, 2, 3, 4]);
+        assert!(events.windows(2).all(|pair| pair[0].stop_ms < pair[1].start_ms));
+        assert!(events[4].stop_ms < trial.load_ms);
     }
 }

@@ -55,6 +55,11 @@ impl Untested {
             .filter(|kind| self.requested.contains(kind))
     }
 
+    /// Whether a pass still requires a run that upgrades every node.
+    pub(super) fn awaits_upgrade(&self) -> bool {
+        !self.is_partial && self.kinds.contains(&FaultKind::Upgrade)
+    }
+
     pub(super) fn learn(&mut self, results: &RunResults, workload: Option<&str>, is_complete: bool) {
         if !is_complete {
             return;
@@ -94,6 +99,7 @@ impl Untested {
                 .faults
                 .iter()
                 .any(|it| it.kind == kind.name() && it.proven && it.rejection.is_none())
+                && (kind != FaultKind::Upgrade || has_upgraded_all(results))
         };
         self.kinds
             .retain(|kind| !took_effect(*kind) || is_off_disk && kind.needs().contains(&Facility::Disks));
@@ -112,9 +118,16 @@ impl Untested {
             .filter(|(_, names, _)| !self.is_partial && !names.is_empty());
         let of_names = of_names.map(|(what, names, flag)| {
             let fix = format!("raise --budget, or see why with `run --{flag} {}`", names[0]);
+            let scope = match flag {
+                "nemesis" if self.awaits_upgrade() => " An upgrade counts only if it reaches every node.",
+                _ => "",
+            };
             Gap::new(
                 UNFINISHED,
-                format!("No complete run tested the {what} {}; {fix}.", names.join(" or ")),
+                format!(
+                    "No complete run tested the {what} {}; {fix}.{scope}",
+                    names.join(" or ")
+                ),
                 Some(fix),
             )
         });
@@ -159,6 +172,15 @@ impl Untested {
         });
         workloads.into_iter().chain(others).collect()
     }
+}
+
+/// An upgrade changes the version of its node even if another fault prevents the proof of the restart.
+fn has_upgraded_all(results: &RunResults) -> bool {
+    let upgrades = results
+        .faults
+        .iter()
+        .filter(|it| it.kind == FaultKind::Upgrade.name());
+    BTreeSet::from_iter(upgrades.flat_map(|it| &it.nodes)).len() >= results.nodes.len()
 }
 
 #[cfg(test)]
@@ -228,5 +250,27 @@ mod tests {
             untested.omissions(),
             ["Faults that no complete run tested: pause."]
         );
+    }
+
+    #[test]
+    fn an_upgrade_is_tested_only_if_one_run_upgrades_every_node() {
+        let mut untested = Untested {
+            kinds: vec![FaultKind::Upgrade],
+            ..Untested::default()
+        };
+        let mut awaits_after = |nodes: [&str; 2]| {
+            let mut results = run("a", FaultKind::Upgrade, ("", true));
+            let upgrade = |node: &str| FaultRecord {
+                nodes: vec![node.to_owned()],
+                ..results.faults[0].clone()
+            };
+            let faults = nodes.map(upgrade);
+            results.faults = faults.into();
+            results.nodes = vec!["n1".to_owned(), "n2".to_owned()];
+            untested.learn(&results, None, true);
+            untested.awaits_upgrade()
+        };
+        assert!(awaits_after(["n1", "n1"]) && awaits_after(["n2", "n2"]));
+        assert!(!awaits_after(["n1", "n2"]));
     }
 }
