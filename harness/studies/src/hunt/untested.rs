@@ -16,6 +16,10 @@ use crate::verdict::evidence::{DATA_ON_DISK, OF_CONFIGURATION};
 pub(super) struct Untested {
     /// The read modes without a decided claim in a complete run.
     pub(super) read_modes: Vec<&'static str>,
+    /// Those that no such run has tested with a fault.
+    modes_without_faults: Vec<&'static str>,
+    /// Whether the hunt injects faults, so that a run without one does not test its workload.
+    needs_faults: bool,
     /// The workloads without a complete run.
     workloads: Vec<&'static str>,
     /// Whether the user has named the workloads, so that a pass requires each.
@@ -33,12 +37,15 @@ pub(super) struct Untested {
 }
 
 impl Untested {
-    pub(super) fn new(field: &Field, options: &HuntOptions) -> Self {
+    pub(super) fn new(field: &Field, options: &HuntOptions, needs_faults: bool) -> Self {
         let kinds = Vec::from_iter(field.kinds.iter().map(|(kind, _)| *kind));
         let is_named = |kind: &FaultKind| !options.nemesis.is_empty() || *kind == FaultKind::Upgrade;
         let requested = Vec::from_iter(kinds.iter().copied().filter(is_named));
+        let read_modes = loads::read_modes(field, &requested);
         Self {
-            read_modes: loads::read_modes(field, &requested),
+            modes_without_faults: read_modes.clone(),
+            read_modes,
+            needs_faults,
             workloads: field.workloads.iter().map(|it| it.name).collect(),
             requires_workloads: !options.workload.is_empty(),
             kinds,
@@ -93,7 +100,15 @@ impl Untested {
             .find(|it| it.name == DATA_ON_DISK && !it.met);
         let is_off_disk = off_disk.is_some();
         self.off_disk = off_disk.map(|it| it.detail.clone()).or(self.off_disk.take());
-        self.workloads.retain(|name| Some(*name) != workload);
+        if !self.needs_faults
+            || results
+                .faults
+                .iter()
+                .any(|it| it.proven && it.rejection.is_none())
+        {
+            self.workloads.retain(|name| Some(*name) != workload);
+            self.modes_without_faults.retain(|mode| !decided.contains(mode));
+        }
         let took_effect = |kind: FaultKind| {
             results
                 .faults
@@ -120,6 +135,7 @@ impl Untested {
             let fix = format!("raise --budget, or see why with `run --{flag} {}`", names[0]);
             let scope = match flag {
                 "nemesis" if self.awaits_upgrade() => " An upgrade counts only if it reaches every node.",
+                "workload" if self.needs_faults => " A run counts only if a fault took effect.",
                 _ => "",
             };
             Gap::new(
@@ -164,13 +180,22 @@ impl Untested {
             true => "Select one with --workload",
             false => "Raise --budget, or use --workload",
         };
+        let scope = if self.needs_faults { " with a fault" } else { "" };
         let workloads = (!self.workloads.is_empty()).then(|| {
             format!(
-                "Workloads without a complete run: {}. {fix}.",
+                "Workloads without a complete run{scope}: {}. {fix}.",
                 self.workloads.join(", ")
             )
         });
-        workloads.into_iter().chain(others).collect()
+        let mut modes = self.modes_without_faults.clone();
+        modes.retain(|mode| !self.read_modes.contains(mode));
+        let modes = (!modes.is_empty()).then(|| {
+            format!(
+                "Read modes that were tested only without faults: {}.",
+                modes.join(", ")
+            )
+        });
+        workloads.into_iter().chain(others).chain(modes).collect()
     }
 }
 
@@ -272,5 +297,23 @@ mod tests {
         };
         assert!(awaits_after(["n1", "n1"]) && awaits_after(["n2", "n2"]));
         assert!(!awaits_after(["n1", "n2"]));
+    }
+
+    #[test]
+    fn a_run_without_faults_does_not_test_a_workload() {
+        let mut untested = Untested {
+            modes_without_faults: vec!["a"],
+            needs_faults: true,
+            workloads: vec!["set"],
+            requires_workloads: true,
+            ..Untested::default()
+        };
+        assert!(untested.omissions()[0].contains("complete run with a fault: set."));
+        let mut results = run("a", FaultKind::Kill, ("", true));
+        for (proven, open) in [(false, (1, 2)), (true, (0, 0))] {
+            results.faults[0].proven = proven;
+            untested.learn(&results, Some("set"), true);
+            assert_eq!((untested.gaps().len(), untested.omissions().len()), open);
+        }
     }
 }

@@ -182,5 +182,8 @@ fn a_hunt_names_the_workloads_that_had_no_run() {
     let workspace = support::Workspace::new();
     let hunt = "hunt zab --workload=register,set --nemesis=pause --no-simulator --jobs=1 --budget=1s";
     let output = workspace.command(hunt).output().unwrap();
-    support::assert_contains(&said(&output), &["Workloads without a complete run:", "set."]);
+    support::assert_contains(
+        &said(&output),
+        &["Workloads without a complete run with a fault:", "set."],
+    );
 }

@@ -161,10 +161,10 @@ impl<'a> Search<'a> {
             governor,
             memory,
         } = plan;
-        field.untested = Untested::new(&field, options);
         let selected = turns.iter().filter(|_| !options.strategy.is_empty());
         let needs_faults =
             !field.kinds.is_empty() && turns.iter().any(|it| !matches!(it, Strategy::Contention));
+        field.untested = Untested::new(&field, options, needs_faults);
         let untried = Vec::from_iter(BTreeSet::from_iter(selected.map(|strategy| strategy.name())));
         Ok(Self {
             directory,
