@@ -128,6 +128,12 @@ impl Field {
         if corruptions.enables(FaultKind::CorruptFile) && sizes.iter().any(|size| *size >= 3) {
             sizes.retain(|size| *size >= 3);
         }
+        let sizes = wanted.nodes.map_or(sizes, |nodes| vec![nodes]);
+        let has_others = system.spec().is_some_and(|file| file.group_nodes(true) > 0);
+        let kinds = match !has_others && sizes.iter().all(|size| *size == 1) {
+            true => for_one_node(kinds, !wanted.faults.is_empty())?,
+            false => kinds,
+        };
         Ok(Self {
             system,
             options: wanted.options.to_vec(),
@@ -142,7 +148,7 @@ impl Field {
             throttle: Throttle::default(),
             untested: Untested::default(),
             sees_files: is_possible(FaultKind::Power, system, &probe),
-            sizes: wanted.nodes.map_or(sizes, |nodes| vec![nodes]),
+            sizes,
         })
     }
 
@@ -216,6 +222,18 @@ impl Field {
             };
         (voters, u16::from(observers))
     }
+}
+
+/// Omits the types of fault that need several nodes, or rejects them if they `are_named`.
+fn for_one_node(mut kinds: Vec<(FaultKind, u32)>, are_named: bool) -> Result<Vec<(FaultKind, u32)>> {
+    let needs_more = |kind: FaultKind| kind.variants(1).is_empty();
+    if let Some((kind, _)) = kinds.iter().find(|(kind, _)| are_named && needs_more(*kind)) {
+        return Err(Failure::Usage(format!(
+            "the fault {kind} is impossible with one node; remove it from --nemesis, or raise --nodes"
+        )));
+    }
+    kinds.retain(|(kind, _)| !needs_more(*kind));
+    Ok(kinds)
 }
 
 /// Small clusters: most of what goes wrong needs three nodes. Every fourth has more.
@@ -327,4 +345,17 @@ impl Field {
 
 fn prefers_main(random: &mut Random) -> bool {
     random.below(10) < MAIN_WORKLOAD_OF_TEN
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_node_has_no_network_partitions() {
+        let (kill, partition) = ((FaultKind::Kill, 1), (FaultKind::Partition, 1));
+        assert_eq!(for_one_node(vec![kill, partition], false).unwrap(), [kill]);
+        assert_eq!(for_one_node(vec![kill], true).unwrap(), [kill]);
+        assert!(for_one_node(vec![kill, partition], true).is_err());
+    }
 }
