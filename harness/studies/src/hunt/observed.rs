@@ -12,12 +12,19 @@ use crate::exit::Exit;
 use crate::output;
 use crate::verdict::evidence::{RECOVERED, SERVED_AT_THE_END};
 
+/// The condition that faults reached running nodes, and how it reports a node that exited after they began. Its other
+/// problem, a fault at a node that had already exited, is harmless in a hunt.
+const TARGETS_RUNNING: &str = "targets-running";
+const LATE_EXIT: &str = "exited after the faults began";
+
 /// The union of the findings and warnings of all runs, and the gaps that are still open.
 #[derive(Default)]
 pub(super) struct Observed {
     all: Assessment,
     /// By seed, the runs whose cluster was not seen to recover. Only their repetition closes such a gap.
     stalled: BTreeMap<u64, (PathBuf, String)>,
+    /// The first run in which a node exited after the faults began, and its gap. No other run closes it.
+    late_exit: Option<(PathBuf, Gap)>,
     interrupted_runs: u64,
     /// The runs that abandoned their schedule, but then recovered.
     slow_recoveries: u64,
@@ -54,6 +61,21 @@ impl Observed {
     /// Counts a run that ended early. It opens a gap if its cluster was slow to serve again, and was not seen to recover.
     pub(super) fn add_ending(&mut self, results: &RunResults, directory: &Path, is_overdue: bool) {
         self.interrupted_runs += u64::from(results.interrupted);
+        let mut unmet = results.evidence.iter().filter(|it| !it.met);
+        if let Some(exit) = unmet.find(|it| it.name == TARGETS_RUNNING && it.detail.contains(LATE_EXIT))
+            && self.late_exit.is_none()
+            && results.assessment.findings.is_empty()
+        {
+            let advice = exit
+                .advice
+                .as_ref()
+                .map_or_else(String::new, |it| format!("; {it}"));
+            let detail = format!("In the run {}, {}{advice}.", directory.display(), exit.detail);
+            self.late_exit = Some((
+                directory.to_owned(),
+                Gap::new(TARGETS_RUNNING, detail, exit.advice.clone()),
+            ));
+        }
         if has_recovered(results) {
             self.slow_recoveries += u64::from(results.abandoned_schedule);
         } else if (is_overdue || results.abandoned_schedule) && results.assessment.findings.is_empty() {
@@ -96,6 +118,7 @@ impl Observed {
         self.all
             .runs()
             .chain(self.stalled.values().map(|(run, _)| run.as_path()))
+            .chain(self.late_exit.iter().map(|(run, _)| run.as_path()))
     }
 
     /// The assessment of the hunt that has this record.
@@ -114,7 +137,8 @@ impl Observed {
             missing
                 .map(|detail| Gap::new("evidence", detail, None))
                 .into_iter()
-                .chain(stalled),
+                .chain(stalled)
+                .chain(self.late_exit.iter().map(|(_, gap)| gap.clone())),
         );
         assessment
             .limits
@@ -238,6 +262,30 @@ mod tests {
         assert_eq!(
             exit_after(&[run(1, true), run(1, false)]),
             (Exit::Pass, Vec::new())
+        );
+    }
+
+    #[test]
+    fn a_node_that_exits_after_the_faults_began_prevents_a_pass_and_keeps_its_run() {
+        let outcome = |detail: &str| {
+            let unmet = json!({"name": TARGETS_RUNNING, "met": false, "required": true, "detail": detail});
+            let mut results = samples::run(&[]);
+            results.evidence = vec![serde_json::from_value(unmet).unwrap()];
+            let mut observed = Observed::default();
+            observed.add_ending(&results, Path::new("run"), false);
+            let record = Record {
+                runs: 1,
+                ..Record::default()
+            };
+            (exit(&observed.assessment(&record)), observed.runs().count())
+        };
+        assert_eq!(
+            outcome("n2 exited after the faults began, and did not come back"),
+            (Exit::Unknown, 1)
+        );
+        assert_eq!(
+            outcome("kill had no effect, because n2 had exited"),
+            (Exit::Pass, 0)
         );
     }
 }
