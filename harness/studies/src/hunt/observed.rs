@@ -16,6 +16,8 @@ use crate::verdict::evidence::{RECOVERED, SERVED_AT_THE_END};
 /// problem, a fault at a node that had already exited, is harmless in a hunt.
 const TARGETS_RUNNING: &str = "targets-running";
 const LATE_EXIT: &str = "exited after the faults began";
+/// The limit of a run in which a node wrote files that disk faults do not affect.
+const DATA_ELSEWHERE: &str = "data-elsewhere";
 
 /// The union of the findings and warnings of all runs, and the gaps that are still open.
 #[derive(Default)]
@@ -46,6 +48,10 @@ impl Observed {
             finding.mark_unconfirmed("no client had been served, so the system may be misconfigured");
         }
         self.all.absorb(&assessment, directory);
+        if self.all.limits.iter().all(|it| it.name != DATA_ELSEWHERE) {
+            let limit = assessment.limits.iter().find(|it| it.name == DATA_ELSEWHERE);
+            self.all.limits.extend(limit.cloned());
+        }
     }
 
     /// Opens or closes the gap of a run that has ended.
@@ -287,5 +293,19 @@ mod tests {
             outcome("kill had no effect, because n2 had exited"),
             (Exit::Pass, 0)
         );
+    }
+
+    #[test]
+    fn data_outside_the_disk_is_reported_once() {
+        let mut observed = Observed::default();
+        for detail in ["n1 also wrote /a", "n2 also wrote /a"] {
+            let mut results = samples::run(&[]);
+            results
+                .assessment
+                .limits
+                .push(Limit::of_run(DATA_ELSEWHERE, detail, None));
+            observed.add(&results, Path::new("run"));
+        }
+        assert_eq!(observed.assessment(&Record::default()).limits.len(), 1);
     }
 }

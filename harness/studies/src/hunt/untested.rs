@@ -115,6 +115,7 @@ impl Untested {
                 .iter()
                 .any(|it| it.kind == kind.name() && it.proven && it.rejection.is_none())
                 && (kind != FaultKind::Upgrade || has_upgraded_all(results))
+                && !was_idle(kind, results)
         };
         self.kinds
             .retain(|kind| !took_effect(*kind) || is_off_disk && kind.needs().contains(&Facility::Disks));
@@ -199,6 +200,12 @@ impl Untested {
     }
 }
 
+/// Whether the disk faults of this type affected no request. The detail of that limit begins with the type.
+fn was_idle(kind: FaultKind, results: &RunResults) -> bool {
+    let mut limits = results.assessment.limits.iter();
+    limits.any(|it| it.name == "idle-disk-fault" && it.detail.split(' ').next() == Some(kind.name()))
+}
+
 /// An upgrade changes the version of its node even if another fault prevents the proof of the restart.
 fn has_upgraded_all(results: &RunResults) -> bool {
     let upgrades = results
@@ -211,7 +218,7 @@ fn has_upgraded_all(results: &RunResults) -> bool {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use splitbrain_reports::assessment::{Finding, FindingKind};
+    use splitbrain_reports::assessment::{Finding, FindingKind, Limit};
     use splitbrain_reports::results::FaultRecord;
 
     use super::*;
@@ -315,5 +322,25 @@ mod tests {
             untested.learn(&results, Some("set"), true);
             assert_eq!((untested.gaps().len(), untested.omissions().len()), open);
         }
+    }
+
+    #[test]
+    fn a_disk_fault_that_affected_no_request_is_untested() {
+        let kind = FaultKind::SlowDisk;
+        let mut untested = Untested {
+            kinds: vec![kind],
+            ..Untested::default()
+        };
+        let mut results = run("a", kind, ("", true));
+        results.assessment.limits = vec![Limit::of_run(
+            "idle-disk-fault",
+            format!("{kind} delayed no sync"),
+            None,
+        )];
+        untested.learn(&results, None, true);
+        assert_eq!(untested.kinds, [kind]);
+        results.assessment.limits.clear();
+        untested.learn(&results, None, true);
+        assert!(untested.kinds.is_empty());
     }
 }
