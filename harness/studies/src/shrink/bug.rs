@@ -31,18 +31,77 @@ pub(super) enum Bug {
     Shown(Vec<Target>),
     /// This bug, in a run whose missed writes did not all survive. Stale reads alone may be another bug.
     Loss(Box<Bug>),
-    /// This crash, at this source line.
-    Crash(Target, String),
+    /// This failure, with this detail.
+    Detailed(Target, Detail),
+}
+
+/// What distinguishes failures that have the same [`Target`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// The source line of a crash, without its directory, which may differ between nodes and runs.
+    Location(String),
+    /// A forbidden log line, without the parts that differ between runs.
+    Line(String),
+}
+
+impl Detail {
+    /// The error of a loss of service is not a detail, because it depends on which request failed last.
+    pub(super) fn of(finding: &Finding) -> Option<Self> {
+        let location = finding.location.as_deref().and_then(|it| it.rsplit('/').next());
+        let line = finding
+            .message
+            .clone()
+            .filter(|_| finding.kind == FindingKind::Assertion);
+        location
+            .map(|it| Self::Location(it.to_owned()))
+            .or(line.map(Self::Line))
+    }
+}
+
+impl fmt::Display for Detail {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Location(location) => write!(f, "at {location}"),
+            Self::Line(line) => write!(f, "with the line `{line}`"),
+        }
+    }
 }
 
 impl Bug {
+    /// The failure of this finding, and no other.
+    pub(super) fn of_finding(finding: &Finding) -> Self {
+        let target = Target::of_finding(finding);
+        match Detail::of(finding) {
+            Some(detail) => Self::Detailed(target, detail),
+            None => Self::Shown(vec![target]),
+        }
+    }
+
+    /// One for each crash and corrupt response of a run.
+    fn of_errors(results: &RunResults) -> Vec<Self> {
+        let findings = results.assessment.confirmed();
+        findings
+            .filter(|it| it.verdict() == RunVerdict::HarnessError)
+            .map(Self::of_finding)
+            .collect()
+    }
+
+    /// One for a violated claim, or one for each line that violates it.
+    fn of_claim(claim: &Claim, results: &RunResults) -> Vec<Self> {
+        let findings = results.assessment.confirmed();
+        let lines = findings.filter(|it| it.is_about(claim) && Detail::of(it).is_some());
+        let mut bugs = Vec::from_iter(lines.map(Self::of_finding));
+        if bugs.is_empty() {
+            bugs.push(Self::Shown(vec![Target::of(claim)]));
+        }
+        bugs
+    }
+
     /// Those that a stored run may have shown, the widest first.
     pub(super) fn all(results: &RunResults, is_planted: bool) -> Vec<Self> {
         let broken = broken(results);
         if broken.is_empty() {
-            return Target::errors(results)
-                .map(|error| Self::Shown(vec![error]))
-                .collect();
+            return Self::of_errors(results);
         }
         let promises: Vec<&Claim> = broken
             .iter()
@@ -50,8 +109,10 @@ impl Bug {
             .filter(|claim| !claim.claim_overridden)
             .collect();
         let each = |claims: &[&Claim]| -> Vec<Self> {
-            let targets = claims.iter().map(|claim| Target::of(claim));
-            targets.map(|target| Self::Shown(vec![target])).collect()
+            claims
+                .iter()
+                .flat_map(|claim| Self::of_claim(claim, results))
+                .collect()
         };
         if promises.is_empty() {
             return each(&broken);
@@ -89,15 +150,18 @@ impl Bug {
                 .chain([shown])
                 .collect();
         }
-        let findings = Symptom::with_findings(results).into_iter();
-        if let Some(location) = &chosen.location {
-            let crashes =
-                findings.filter(|(it, finding)| *it == chosen.symptom && finding.location == chosen.location);
-            return crashes
-                .map(|(_, it)| Self::Crash(Target::of_finding(it), location.clone()))
-                .collect();
+        let findings = Symptom::with_findings(results);
+        let exact = findings
+            .iter()
+            .find(|(it, finding)| *it == chosen.symptom && finding.location == chosen.location);
+        if let Some((_, finding)) = exact
+            && Detail::of(finding).is_some()
+        {
+            return vec![Self::of_finding(finding)];
         }
-        let same = findings.filter(|(it, _)| *it == chosen.symptom || chosen.companions.contains(it));
+        let same = findings
+            .into_iter()
+            .filter(|(it, _)| *it == chosen.symptom || chosen.companions.contains(it));
         vec![Self::Shown(
             same.map(|(_, finding)| Target::of_finding(finding)).collect(),
         )]
@@ -136,10 +200,19 @@ impl Bug {
         }
     }
 
-    /// The same for any kind of violation.
+    /// The same at any source line, and with any log line.
+    pub(super) fn without_detail(self) -> Self {
+        match self {
+            Self::Detailed(target, _) => Self::Shown(vec![target]),
+            other => other,
+        }
+    }
+
+    /// The same for any kind of violation. A detail must still match.
     pub(super) fn of_any_kind(&self) -> Self {
         match self {
-            Self::Planted | Self::Updates | Self::Crash(..) => self.clone(),
+            Self::Planted | Self::Updates => self.clone(),
+            Self::Detailed(target, detail) => Self::Detailed(target.of_any_kind(), detail.clone()),
             Self::Loss(bug) => Self::Loss(Box::new(bug.of_any_kind())),
             Self::Shown(targets) => Self::Shown(targets.iter().map(Target::of_any_kind).collect()),
         }
@@ -150,15 +223,12 @@ impl Bug {
         if let Self::Loss(bug) = self {
             return bug.shown_in(results).filter(|_| may_have_loss(results));
         }
-        if let Self::Crash(target, _) = self {
-            return results
-                .assessment
-                .confirmed()
-                .any(|it| self.explains(it))
-                .then(|| target.clone());
+        if let Self::Detailed(..) = self {
+            let mut findings = results.assessment.confirmed();
+            return findings.find(|it| self.explains(it)).map(Target::of_finding);
         }
         let shows = |claim: &&Claim| match self {
-            Self::Crash(..) | Self::Loss(_) => false,
+            Self::Detailed(..) | Self::Loss(_) => false,
             Self::Planted => !claim.claim_overridden,
             Self::Updates => !claim.claim_overridden && is_of_updates(claim, results),
             Self::Shown(targets) => targets.iter().any(|target| target.covers(&Target::of(claim))),
@@ -178,8 +248,10 @@ impl Bug {
             Self::Updates => finding.kind == FindingKind::Violation,
             Self::Loss(bug) => bug.explains(finding),
             Self::Shown(_) => self.lists(&Target::of_finding(finding)),
-            Self::Crash(target, location) => {
-                *target == Target::of_finding(finding) && finding.location.as_ref() == Some(location)
+            Self::Detailed(target, detail) => {
+                // A stack trace may be incomplete, and then the message decides.
+                target.covers(&Target::of_finding(finding))
+                    && Detail::of(finding).map_or(target.anomaly.is_some(), |it| it == *detail)
             }
         }
     }
@@ -207,7 +279,7 @@ impl fmt::Display for Bug {
         match self {
             Self::Planted => f.write_str("any violation, because the run has a mutant"),
             Self::Updates => f.write_str("wrong responses to updates, in any read mode"),
-            Self::Crash(target, location) => write!(f, "{target} at {location}"),
+            Self::Detailed(target, detail) => write!(f, "{target} {detail}"),
             Self::Loss(bug) => bug.fmt(f),
             Self::Shown(targets) => {
                 let targets: Vec<String> = targets.iter().map(Target::to_string).collect();
@@ -248,6 +320,35 @@ mod tests {
         });
         let bug = Bug::of(&Occurrence::all(&first)[0], &first).remove(0);
         assert!(bug.is_in(&first) && !bug.is_in(&other));
+    }
+
+    #[test]
+    fn a_crash_is_the_same_only_at_the_same_source_line() {
+        let run = |location: Option<&str>| {
+            let mut crash = Finding::crash("n1", Some("exited with status 1: KeyError: N".to_owned()), "");
+            crash.location = location.map(str::to_owned);
+            crate::samples::run(&[crash])
+        };
+        let runs = [Some("n1/a.py:1"), Some("n2/a.py:1"), None, Some("n1/a.py:2")].map(run);
+        let bug = Bug::all(&runs[0], false).remove(0);
+        assert_eq!(runs.each_ref().map(|it| bug.is_in(it)), [true, true, true, false]);
+        assert!(!bug.of_any_kind().is_in(&runs[3]));
+        assert!(bug.without_detail().is_in(&runs[3]));
+    }
+
+    #[test]
+    fn a_forbidden_line_does_not_stand_for_another() {
+        let [first, other] = ["bad checksum N", "no peers"].map(|line| {
+            let mut finding = crate::samples::findings().remove(1);
+            finding.message = Some(line.to_owned());
+            crate::samples::run(&[finding])
+        });
+        for bugs in [
+            Bug::all(&first, false),
+            Bug::of(&Occurrence::all(&first)[0], &first),
+        ] {
+            assert!(bugs[0].is_in(&first) && !bugs[0].of_any_kind().is_in(&other));
+        }
     }
 
     #[test]

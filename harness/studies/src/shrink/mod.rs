@@ -173,7 +173,10 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
     if options.any_anomaly {
         known = known.iter().map(Target::of_any_kind).collect();
     }
-    let bench = Bench::new(Box::new(player), Progress::start(), name, known);
+    let mut bench = Bench::new(Box::new(player), Progress::start(), name, known);
+    if !options.any_anomaly {
+        bench.original = stored.results.assessment.confirmed().cloned().collect();
+    }
     bench.progress.say(&format!("seed {}", stored.test.seed));
     if wait >= LONG_WAIT && stored.test.spec().is_some() {
         let note = format!(
@@ -321,7 +324,10 @@ fn measure(
 ) -> std::result::Result<Option<Whole>, Stop> {
     let mut bugs = sought(options, stored).map_err(Stop::Failed)?;
     if options.any_anomaly {
-        bugs = bugs.iter().map(Bug::of_any_kind).collect();
+        bugs = bugs
+            .into_iter()
+            .map(|bug| bug.without_detail().of_any_kind())
+            .collect();
     } else {
         bugs = bugs
             .into_iter()
