@@ -446,7 +446,7 @@ mod tests {
         let [bug] = &Bug::all(&crashed("n1", 2), false)[..] else {
             panic!("one crash is one bug")
         };
-        assert_eq!(bug.to_string(), "node not running (exited with status 2)");
+        assert_eq!(bug.to_string(), "node crashed (exited with status 2)");
         assert!(bug.is_in(&crashed("n3", 2)));
         assert!(!bug.is_in(&crashed("n1", 1)) && !bug.is_in(&breaking(&[target("log", "lost-write")])));
     }

@@ -15,6 +15,9 @@ use crate::output::{self, Table, wrap};
 use crate::store::RunFolder;
 use crate::test_file::Test;
 
+/// Stands for a size that a run does not have.
+const UNKNOWN: &str = "?";
+
 /// How large a run is.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Size {
@@ -75,7 +78,7 @@ impl Size {
     /// Names and values, in the order to be shown.
     fn rows(&self) -> [(&'static str, String); 9] {
         let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1e3);
-        let unknown = || "?".to_owned();
+        let unknown = || UNKNOWN.to_owned();
         [
             ("faults", format!("{} ({})", self.faults, seconds(self.fault_ms))),
             ("load", seconds(self.time_limit_ms)),
@@ -228,7 +231,8 @@ impl Shrunk {
         let mut table = Table::new().text("").text("was").text("is");
         for ((name, was), (_, is)) in self.before.rows().into_iter().zip(self.after.rows()) {
             // A test suite without a driver has no clients.
-            if self.before.clients > 0 || ["faults", "load"].contains(&name) {
+            let applies = self.before.clients > 0 || ["faults", "load"].contains(&name);
+            if applies && (was != UNKNOWN || is != UNKNOWN) {
                 table.row(vec![name.to_owned(), was, is]);
             }
         }

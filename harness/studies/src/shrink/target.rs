@@ -120,7 +120,10 @@ fn load_start_ns(results: &RunResults, schedule: &Schedule) -> u64 {
 
 impl std::fmt::Display for Target {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} not {}", self.read_mode, self.model)?;
+        match (self.read_mode.as_str(), self.model.as_str()) {
+            ("node", "running") => f.write_str("node crashed")?,
+            (subject, rule) => write!(f, "{subject} not {rule}")?,
+        }
         match &self.anomaly {
             Some(anomaly) => write!(f, " ({anomaly})"),
             None => Ok(()),
