@@ -356,7 +356,9 @@ fn how_often(extras: &Extras) -> String {
     let with = |verdict| attempts().filter(|attempt| attempt.verdict == verdict).count();
     let (all, passed) = (extras.attempts.len(), with(RunVerdict::Pass));
     let same = attempts().filter(|attempt| attempt.same_claim).count();
-    let other = with(RunVerdict::Violation).saturating_sub(same);
+    let other = attempts()
+        .filter(|attempt| attempt.verdict == RunVerdict::Violation && !attempt.same_claim)
+        .count();
     if all > 0 {
         let _ = write!(
             text,

@@ -23,6 +23,7 @@ use crate::report::redraw::read_results;
 use crate::rerun;
 use crate::run;
 use crate::schedule_file;
+use crate::shrink::has_same_error;
 use crate::store::RunFolder;
 use crate::test_file::Test;
 
@@ -55,7 +56,7 @@ const ATTEMPTS: &str = "repro.jsonl";
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Attempt {
     pub(crate) verdict: RunVerdict,
-    /// Whether it violated a claim that the original run violated.
+    /// Whether it violated a claim that the original run violated, or had its error if that run violated none.
     pub(crate) same_claim: bool,
 }
 
@@ -63,7 +64,10 @@ impl Attempt {
     fn of(original: &RunResults, results: &RunResults) -> Self {
         Self {
             verdict: results.verdict,
-            same_claim: breaks_the_same(original, results),
+            same_claim: match original.verdict {
+                RunVerdict::Violation => breaks_the_same(original, results),
+                _ => has_same_error(original, results).unwrap_or_else(|| breaks_the_same(original, results)),
+            },
         }
     }
 
@@ -143,7 +147,10 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
         match results.verdict {
             RunVerdict::Violation => found.violations += 1,
             RunVerdict::Pass => {}
-            _ if error.is_some() && results.error_of_system() == error => {
+            _ if error.is_some()
+                && results.error_of_system() == error
+                && has_same_error(&was, &results) != Some(false) =>
+            {
                 found.same_error += 1;
                 found.without_verdict += 1;
             }
@@ -309,5 +316,24 @@ mod tests {
             fault.stop_ms -= 1;
         }
         assert_eq!(faults_again(&test), (Some(test.schedule), false));
+    }
+
+    #[test]
+    fn only_the_same_crash_reproduces_a_crash() {
+        use splitbrain_reports::assessment::Finding;
+        let crash = |node: &str, message: &str| {
+            let anomaly = format!("exited with status 1: {message}");
+            crate::samples::run(&[Finding::crash(node, Some(anomaly), "")])
+        };
+        let original = crash("n1", "no entry N");
+        let runs = [
+            crash("n2", "no entry N"),
+            crash("n1", "no peers"),
+            crate::samples::run(&[]),
+        ];
+        assert_eq!(
+            runs.map(|it| Attempt::of(&original, &it).same_claim),
+            [true, false, false]
+        );
     }
 }

@@ -267,6 +267,12 @@ pub(crate) fn is_lost_service(finding: &Finding) -> bool {
     finding.kind == FindingKind::Liveness
 }
 
+/// Whether a run has a crash or a corrupt response of the `original`. `None` if that has none.
+pub(crate) fn has_same_error(original: &RunResults, results: &RunResults) -> Option<bool> {
+    let errors = Bug::of_errors(original);
+    (!errors.is_empty()).then(|| errors.iter().any(|error| error.is_in(results)))
+}
+
 fn may_have_loss(results: &RunResults) -> bool {
     results
         .assessment

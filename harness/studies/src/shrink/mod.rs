@@ -40,7 +40,7 @@ use std::time::Duration;
 use clap::Args;
 
 use self::bug::Bug;
-pub(crate) use self::bug::is_lost_service;
+pub(crate) use self::bug::{has_same_error, is_lost_service};
 pub(crate) use self::episodes::REST_MS;
 use self::leave::{Found, leave};
 use self::measure::Measured;
