@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::assessment::FindingKind;
 use splitbrain_reports::event_log::{Cause, Entry};
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, FaultRecord, RunResults, RunVerdict};
 use splitbrain_runner::history::read_nemesis;
@@ -145,7 +146,17 @@ fn report(test: &Test, results: &RunResults, claim: Option<&Claim>, extras: &Ext
     let mut section = |heading: &str, body: &str| {
         let _ = write!(text, "## {heading}\n\n{}\n\n", body.trim());
     };
-    let expected = claim.map(|claim| promised(test, claim));
+    let is_forbidden_line = |claim: &Claim| {
+        let mut findings = results.assessment.confirmed();
+        findings.any(|it| it.is_about(claim) && it.kind == FindingKind::Assertion && it.message.is_some())
+    };
+    let expected = claim.map(|claim| match is_forbidden_line(claim) {
+        true => format!(
+            "No node logs a line that the test forbids ({}).",
+            markdown_text(&claim.read_mode)
+        ),
+        false => promised(test, claim),
+    });
     section(
         "Expected behavior",
         expected
@@ -564,6 +575,10 @@ mod tests {
             crashed.contains("n1 exited with status 2") && crashed.contains("No node crashes"),
             "{crashed}"
         );
+        let mut line = crate::samples::findings().remove(1);
+        line.message = Some("bad checksum".to_owned());
+        let logged = crate::samples::run(&[line]);
+        assert!(report(&test, &logged, logged.claims.first(), &extras).contains("No node logs a line"));
         let text = report(&test, &results, Some(&claim), &extras);
         for part in [
             "# etcd 3.4.16: process 3 read 4, but 4 was overwritten",
