@@ -347,6 +347,13 @@ fn setting(test: &Test, results: &RunResults) -> String {
         let setting = without_directory(&format!("{name}={value}"), &mut Vec::new());
         let _ = writeln!(text, "- Setting: {}", markdown_code(&setting));
     }
+    if let Some(target) = &test.upgrade_to {
+        let _ = writeln!(
+            text,
+            "- Upgrade to: {}",
+            markdown_code(&portable_upgrade(target, &mut Vec::new()))
+        );
+    }
     if test.is_driverless() {
         return text;
     }
@@ -402,6 +409,7 @@ fn again(test: &Test) -> String {
         .map(|(flag, value)| match flag {
             "system" if has_own_file(test) => (flag, SYSTEM_FILE.to_owned()),
             "schedule" => (flag, SCHEDULE_FILE.to_owned()),
+            "upgrade-to" => (flag, portable_upgrade(&value, &mut files)),
             _ => (flag, without_directory(&value, &mut files)),
         })
         .collect();
@@ -416,6 +424,20 @@ fn again(test: &Test) -> String {
         test.splitbrain,
         markdown_block("sh", &rerun::line("run", &arguments))
     )
+}
+
+/// The value of `--upgrade-to` without the directories of this machine. A second system file is added to `files`. It gets
+/// its own directory, because it and its scripts may have the same names as those of the first.
+fn portable_upgrade(target: &str, files: &mut Vec<String>) -> String {
+    let Some(name) = Path::new(target).file_name().filter(|_| target.starts_with('/')) else {
+        return without_directory(target, files);
+    };
+    let path = format!("upgrade/{}", name.to_string_lossy());
+    files.push(format!(
+        "the second system file, {}, with its scripts",
+        markdown_code(&path)
+    ));
+    path
 }
 
 /// Replaces a path in a flag's value with its file name, `binary=etcd` for `binary=/home/me/etcd`, and adds it to `files`.
@@ -606,5 +628,19 @@ mod tests {
             text.contains("- from 60.00 until 61.00") && !text.contains("## Counterexample"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn the_system_file_of_an_upgrade_is_requested() {
+        let mut test = configure(TestOptions::from_command("splitbrain run --seed 5").unwrap()).unwrap();
+        test.upgrade_to = Some("/home/me/next/system.toml".to_owned());
+        let text = again(&test) + &setting(&test, &RunResults::default());
+        for part in [
+            "--upgrade-to upgrade/system.toml",
+            "second system file",
+            "- Upgrade to: ",
+        ] {
+            assert!(text.contains(part) && !text.contains("/home/me"), "{text}");
+        }
     }
 }

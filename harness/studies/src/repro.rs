@@ -6,7 +6,7 @@
 
 use std::fs;
 use std::io::{self, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::{Deserialize, Serialize};
@@ -213,7 +213,7 @@ fn text(found: &Found) -> String {
 }
 
 /// The test that `repro RUN --store STORE` runs. Its system file and its schedule are written to that store.
-pub(crate) fn replay(run: &RunFolder, store: &std::path::Path) -> Result<Test> {
+pub(crate) fn replay(run: &RunFolder, store: &Path) -> Result<Test> {
     let options = ReproOptions {
         run: run.path().to_owned(),
         times: 1,
@@ -234,6 +234,13 @@ fn again(folder: &RunFolder, options: &ReproOptions) -> Result<Test> {
         .unwrap_or_else(|| folder.path().join("repro"));
     "repro".clone_into(&mut test.name);
     test.speed = options.speed.unwrap_or(test.speed);
+    if let Some(target) = &mut test.upgrade_to
+        && let Some(file) = relative_fallback(Path::new(target.as_str()), Path::is_file)
+    {
+        let file = format!("./{}", file.display());
+        output::note_once(&format!("note: {target} does not exist; upgrading to {file}"));
+        *target = file;
+    }
     let store = test.store.clone();
     crate::system_files::keep_system(&mut test, &store)?;
     if options.same_nodes {
@@ -257,6 +264,18 @@ fn again(folder: &RunFolder, options: &ReproOptions) -> Result<Test> {
         test.forget_how_faults_were_drawn();
     }
     Ok(test)
+}
+
+/// For a missing absolute path, as in a run from another checkout, its longest suffix that exists as a relative path.
+fn relative_fallback(path: &Path, exists: impl Fn(&Path) -> bool) -> Option<&Path> {
+    if path.is_relative() || exists(path) {
+        return None;
+    }
+    let suffixes = path
+        .ancestors()
+        .skip(1)
+        .filter_map(|base| path.strip_prefix(base).ok());
+    suffixes.filter(|suffix| exists(suffix)).last()
 }
 
 /// Whether the seed of a test would draw other faults now than it did then.
@@ -335,5 +354,19 @@ mod tests {
             runs.map(|it| Attempt::of(&original, &it).same_claim),
             [true, false, false]
         );
+    }
+
+    #[test]
+    fn a_missing_upgrade_file_is_found_in_the_current_directory() {
+        let files = ["/here/next/kv.toml", "next/kv.toml", "kv.toml"].map(Path::new);
+        for (stored, expected) in [
+            ("/ci/next/kv.toml", Some("next/kv.toml")),
+            ("/here/next/kv.toml", None),
+            ("/ci/other.toml", None),
+            ("config=a/kv.toml", None),
+        ] {
+            let found = relative_fallback(Path::new(stored), |path| files.contains(&path));
+            assert_eq!(found, expected.map(Path::new));
+        }
     }
 }

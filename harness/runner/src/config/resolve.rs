@@ -124,7 +124,7 @@ impl Request<'_> {
             fault_weights: options.fault_weights,
             fault_overlap: options.fault_overlap,
             timing: options.timing.unwrap_or_default(),
-            upgrade_to: options.upgrade_to,
+            upgrade_to: options.upgrade_to.map(upgrade_target),
             schedule_file: options.schedule,
             control: options.control,
             speed: options.speed.unwrap_or_default(),
@@ -313,6 +313,17 @@ pub(super) fn system_options(system: &dyn System, wanted: &[String]) -> Result<B
         options.insert(name.to_owned(), value);
     }
     Ok(options)
+}
+
+/// The value of `--upgrade-to`, with an absolute path for a system file, so that the run can be repeated from any directory.
+fn upgrade_target(target: String) -> String {
+    let is_option = target
+        .split_once('=')
+        .is_some_and(|(name, _)| !name.contains('/'));
+    match path::absolute(&target) {
+        Ok(file) if !is_option && catalog::names_a_file(&target) => file.display().to_string(),
+        _ => target,
+    }
 }
 
 fn check_size(system: &dyn System, voters: u16, observers: u16) -> Result<()> {
@@ -510,5 +521,13 @@ mod tests {
         assert_eq!(json["read_modes"][0]["per_connection"], true);
         std::fs::write(&path, test.to_json()).unwrap();
         assert_eq!(Test::read(&path).unwrap(), test);
+    }
+
+    #[test]
+    fn only_the_system_file_of_an_upgrade_is_made_absolute() {
+        assert!(upgrade_target("next.toml".to_owned()).starts_with('/'));
+        for target in ["3.5.1", "etcd@3.5.1", "config=a/b.toml"] {
+            assert_eq!(upgrade_target(target.to_owned()), target);
+        }
     }
 }
