@@ -36,7 +36,7 @@ pub(crate) fn idle_limits(effects: &[(String, Effects)]) -> Vec<Limit> {
         };
         let advice = "make the faults last longer, or omit them if the server makes no such requests";
         Limit::of_run(
-            "idle-disk-fault",
+            super::evidence::IDLE_DISK_FAULT,
             format!("{kind} {what} of a node, so it is untested"),
             Some(advice.to_owned()),
         )

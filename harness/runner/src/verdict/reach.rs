@@ -7,7 +7,7 @@ use splitbrain_nemesis::node::{Node, names};
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, FileOp, ScheduledFault};
 use splitbrain_reports::results::{Condition, FaultRecord};
 
-use super::evidence::{DATA_ON_DISK, condition};
+use super::evidence::{DATA_ELSEWHERE, DATA_ON_DISK, LATE_EXIT, TARGETS_RUNNING, condition};
 use super::service::see_node_logs;
 use crate::cluster::container::{self, layer};
 use crate::cluster::reach::Reach;
@@ -95,7 +95,7 @@ fn running(test: &Test, faults: &[Injected<'_>], all: &[Node], reach: &Reach) ->
     // A server that gives up because of a fault may exit with status 0.
     let mut problems: Vec<String> = late
         .iter()
-        .map(|(node, _)| format!("{node} exited after the faults began, and did not come back"))
+        .map(|(node, _)| format!("{node} {LATE_EXIT}, and did not come back"))
         .collect();
     if late.is_empty() && !exited.is_empty() {
         let idle = faults
@@ -110,7 +110,7 @@ fn running(test: &Test, faults: &[Injected<'_>], all: &[Node], reach: &Reach) ->
             )
         }));
     }
-    condition("targets-running", "", &problems, || {
+    condition(TARGETS_RUNNING, "", &problems, || {
         format!(
             "if such a node is meant to exit, exempt it from faults; otherwise {}",
             see_node_logs(test)
@@ -262,6 +262,6 @@ fn possibly_elsewhere(test: &Test, faults: &[Injected<'_>], reach: &Reach, files
     let advice = || "make the server keep its files in its data directory".to_owned();
     Condition {
         required: false,
-        ..condition("data-elsewhere", "", &problems, advice)
+        ..condition(DATA_ELSEWHERE, "", &problems, advice)
     }
 }

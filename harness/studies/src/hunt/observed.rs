@@ -10,14 +10,7 @@ use super::record::Record;
 use crate::executor::stalls::{has_worked, is_stalled};
 use crate::exit::Exit;
 use crate::output;
-use crate::verdict::evidence::{RECOVERED, SERVED_AT_THE_END};
-
-/// The condition that faults reached running nodes, and how it reports a node that exited after they began. Its other
-/// problem, a fault at a node that had already exited, is harmless in a hunt.
-const TARGETS_RUNNING: &str = "targets-running";
-const LATE_EXIT: &str = "exited after the faults began";
-/// The limit of a run in which a node wrote files that disk faults do not affect.
-const DATA_ELSEWHERE: &str = "data-elsewhere";
+use crate::verdict::evidence::{DATA_ELSEWHERE, LATE_EXIT, RECOVERED, SERVED_AT_THE_END, TARGETS_RUNNING};
 
 /// The union of the findings and warnings of all runs, and the gaps that are still open.
 #[derive(Default)]

@@ -10,7 +10,7 @@ use splitbrain_reports::results::{ClaimVerdict, RunResults};
 use super::field::Field;
 use super::record::UNFINISHED;
 use super::{HuntOptions, loads};
-use crate::verdict::evidence::{DATA_ON_DISK, OF_CONFIGURATION};
+use crate::verdict::evidence::{DATA_ON_DISK, IDLE_DISK_FAULT, OF_CONFIGURATION};
 
 #[derive(Debug, Default)]
 pub(super) struct Untested {
@@ -203,7 +203,7 @@ impl Untested {
 /// Whether the disk faults of this type affected no request. The detail of that limit begins with the type.
 fn was_idle(kind: FaultKind, results: &RunResults) -> bool {
     let mut limits = results.assessment.limits.iter();
-    limits.any(|it| it.name == "idle-disk-fault" && it.detail.split(' ').next() == Some(kind.name()))
+    limits.any(|it| it.name == IDLE_DISK_FAULT && it.detail.split(' ').next() == Some(kind.name()))
 }
 
 /// An upgrade changes the version of its node even if another fault prevents the proof of the restart.
@@ -333,7 +333,7 @@ mod tests {
         };
         let mut results = run("a", kind, ("", true));
         results.assessment.limits = vec![Limit::of_run(
-            "idle-disk-fault",
+            IDLE_DISK_FAULT,
             format!("{kind} delayed no sync"),
             None,
         )];

@@ -48,6 +48,15 @@ pub const OF_CONFIGURATION: [&str; 3] = [TERMS_REPORTED, CORRUPTION_READ, COMMAN
 /// The name of the condition that disk faults could affect the data. It is listed only if it is not met.
 pub const DATA_ON_DISK: &str = "data-on-disk";
 
+/// The condition that faults reached running nodes.
+pub const TARGETS_RUNNING: &str = "targets-running";
+/// How that condition describes a node that exited during the faults instead of before them.
+pub const LATE_EXIT: &str = "exited after the faults began";
+/// The limit of a run in which a node wrote files that disk faults do not affect.
+pub const DATA_ELSEWHERE: &str = "data-elsewhere";
+/// The limit of a run whose disk faults of one type affected no request. Its detail begins with that type.
+pub const IDLE_DISK_FAULT: &str = "idle-disk-fault";
+
 /// The gap of a run in which a node still refused requests at the end.
 pub const SERVICE_RESUMED: &str = super::service::NAME;
 
