@@ -170,10 +170,11 @@ impl NodeProcess {
     pub fn deny_memory(&mut self) -> Result<u32, ProcessError> {
         let loaded = self.wait_until_begun()?;
         let pid = self.memory()?.pid;
+        let mark = LogMark::new(self.all_logs(), self.disk.as_ref());
+        let previous = std::mem::replace(&mut self.logs_at_last_denial, mark.clone());
         // The previous fault may still cause an exit.
-        if self.memory_restored.is_none_or(|at| at.elapsed() >= LATE_EXIT) {
-            self.logs_at_denial = LogMark::new(self.all_logs(), self.disk.as_ref());
-        }
+        let is_recent = self.memory_restored.is_some_and(|at| at.elapsed() < LATE_EXIT);
+        self.logs_at_denial = if is_recent { previous } else { mark };
         self.exempt_programs = ExemptPrograms::default();
         if let Some(others) = &mut self.descendants {
             others.is_memory_limited = true;

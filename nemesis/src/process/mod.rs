@@ -183,6 +183,8 @@ pub struct NodeProcess {
     /// The sizes of the logs at the last start.
     logs_before: log_tail::Lengths,
     /// The end of all logs when it was last denied memory.
+    logs_at_last_denial: LogMark,
+    /// The same, or the mark of the previous memory fault if that could still cause an exit.
     logs_at_denial: LogMark,
     /// When its memory limits were last restored.
     memory_restored: Option<Instant>,
@@ -229,6 +231,7 @@ impl NodeProcess {
             logs,
             other_logs: Vec::new(),
             logs_before: log_tail::Lengths::default(),
+            logs_at_last_denial: LogMark::default(),
             logs_at_denial: LogMark::default(),
             memory_restored: None,
             exempt_programs: ExemptPrograms::default(),
