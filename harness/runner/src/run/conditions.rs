@@ -13,9 +13,6 @@ use crate::failure::Result;
 use crate::verdict::evidence::{self, Observed, condition};
 use crate::verdict::{corruption, elections, reach, suite, upgrades};
 
-/// A leader that is first seen this soon after a fault was healed may have been elected during the fault.
-const OBSERVATION_LAG: Duration = Duration::from_secs(2);
-
 pub(super) fn collect(
     test: &Test,
     recorded: &Recorded,
@@ -98,12 +95,12 @@ fn of_load(
 }
 
 /// Amends the `failover` condition if every election came after the healing of its fault, by these `delays`. The system may be
-/// slow, or may need its old leader. That prevents a pass only if the run held a fault for a failover, and none was imminent.
+/// slow, or may need its old leader. That prevents a pass only if the run held a fault for a failover.
 fn explain_late_election(failover: &mut Condition, delays: &[Duration], holds_faults: bool) {
     let Some(delay) = delays.iter().min().filter(|delay| !delay.is_zero()) else {
         return;
     };
-    failover.required &= holds_faults && *delay > OBSERVATION_LAG;
+    failover.required &= holds_faults;
     failover.detail = format!(
         "the leader changed only {:.1} s after a fault was healed, so a failover without the old leader is unconfirmed",
         delay.as_secs_f64()
@@ -115,11 +112,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_election_long_after_a_held_fault_prevents_a_pass() {
+    fn an_election_after_a_held_fault_prevents_a_pass() {
         for (delays_ms, holds_faults, prevents_pass, detail) in [
             (vec![], false, true, "none"),
             (vec![5_000], true, true, "only 5.0 s after"),
-            (vec![5_000, 500], true, false, "only 0.5 s after"),
+            (vec![5_000, 500], true, true, "only 0.5 s after"),
             (vec![5_000], false, false, "only 5.0 s after"),
         ] {
             let mut failover = condition(evidence::FAILOVER, "met", &["none".to_owned()], String::new);

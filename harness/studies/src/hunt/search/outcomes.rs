@@ -14,6 +14,7 @@ use crate::executor::stalls::has_worked;
 use crate::executor::{Finished, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::verdict::evidence::FAILOVER;
 
 use crate::hunt::record::{Failed, alike};
 use crate::hunt::seen::sights_of;
@@ -100,7 +101,9 @@ impl Search<'_> {
         self.record.load_seconds += results.load_seconds;
         self.record.faults += results.faults.len() as u64;
         self.record.ops += results.ops.ok;
-        if let Some(failovers) = &mut self.record.failovers {
+        // Its leader may have changed only after the healing.
+        let lacks_failover = results.evidence.iter().any(|it| it.name == FAILOVER && !it.met);
+        if let Some(failovers) = self.record.failovers.as_mut().filter(|_| !lacks_failover) {
             *failovers += results.failovers.unwrap_or(0);
         }
         let is_complete = !results.interrupted && self.record.weigh_evidence(results);
