@@ -117,7 +117,7 @@ fn select_lines(text: &str, count: usize) -> Vec<String> {
 }
 
 /// What the runtimes of Rust, Go, Java, Erlang and C, and common servers, write when a process aborts.
-const FATAL: [&str; 14] = [
+const FATAL: [&str; 12] = [
     "panicked at",
     "panic: ",
     "fatal error: ",
@@ -127,18 +127,20 @@ const FATAL: [&str; 14] = [
     "terminate called",
     "Assertion ",
     "ASSERTION FAILED",
-    // Redis and Valkey name the expression on the line after the previous marker.
-    "' is not true",
-    "] Check failed: ",
     "PANIC: ",
     "Fatal assertion",
     "[FATAL]",
 ];
 
 fn fatal_line(lines: &[impl AsRef<str>]) -> Option<usize> {
-    lines
-        .iter()
-        .rposition(|line| FATAL.iter().any(|marker| line.as_ref().contains(marker)))
+    lines.iter().rposition(|line| is_fatal(line.as_ref()))
+}
+
+fn is_fatal(line: &str) -> bool {
+    let is_of_glog = line.contains("] Check failed: ") && without_colors(line).starts_with('F');
+    // Redis and Valkey name the expression on the line after `ASSERTION FAILED`.
+    let is_of_redis = line.contains("==> ") && line.contains("' is not true");
+    is_of_glog || is_of_redis || FATAL.iter().any(|marker| line.contains(marker))
 }
 
 /// The panic or exception among the last lines of a process, or else the very last line.

@@ -45,9 +45,12 @@ fn identity(node: &EndedNode, directories: &[PathBuf]) -> String {
 
 /// The message of a crash. An arbitrary last line does not count, because it would split one bug into many.
 fn crash_message(lines: &[String]) -> Option<String> {
+    // A `[FATAL]` line may only announce the exception that follows.
     fatal_message(lines)
+        .filter(|it| !it.contains("[FATAL]"))
         .or_else(|| final_error(lines))
         .or_else(|| error_with_details(lines))
+        .or_else(|| fatal_message(lines))
 }
 
 /// An uncaught exception of Node.js, which its properties and the version follow, or an error of Rust with its cause.
@@ -142,6 +145,14 @@ mod tests {
             assert_eq!(error(&["started", last, ""]).as_deref(), Some(last));
         }
         assert_eq!(error(&["KeyError: 'segment'", "INFO elected"]), None);
+    }
+
+    #[test]
+    fn a_generic_line_does_not_displace_an_exception() {
+        for earlier in ["[FATAL] unhandled exception", "[health] Check failed: timeout"] {
+            let lines = [earlier, "KeyError: 'a'"].map(str::to_owned);
+            assert_eq!(crash_message(&lines).as_deref(), Some("KeyError: 'a'"));
+        }
     }
 
     #[test]
