@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Output;
 
 use serde::Deserialize;
-use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::assessment::{Assessment, Gap};
 use splitbrain_reports::results::{OpCounts, RunResults, RunVerdict};
 
 use super::file::CampaignFile;
@@ -153,6 +153,9 @@ pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
         results.interrupted = was_cut_short && (results.interrupted || unit.mutant.is_none());
         // Every finding of a hunt names its run.
         results.assessment.absorb(&assessment, Path::new(""));
+        // A finding hides that the hunt lacks evidence, and one run's gaps are not those of the hunt.
+        let missing = record.missing_evidence();
+        results.assessment.gaps = Vec::from_iter(missing.map(|detail| Gap::new("evidence", detail, None)));
         let errors = record
             .failed
             .iter()
@@ -288,6 +291,32 @@ mod tests {
         assert_eq!(verdict(0, false, 3), RunVerdict::Unknown);
         assert_eq!(verdict(3, false, 143), RunVerdict::Unknown);
         assert_eq!(verdict(3, true, 0), RunVerdict::HarnessError);
+    }
+
+    #[test]
+    fn a_hunt_with_a_finding_keeps_its_lack_of_evidence() {
+        let plan = plan("systems = [\"raft\"]", "2026-01-31").unwrap();
+        let run = tempfile::tempdir().unwrap();
+        let stored = serde_json::to_string(&crate::samples::run(&[])).unwrap();
+        std::fs::write(run.path().join("results.json"), stored).unwrap();
+        std::fs::write(run.path().join("test.json"), "{}").unwrap();
+        for (runs, gaps) in [(0, 1), (3, 0)] {
+            let found = serde_json::json!({"what": "", "reason": "", "again": "", "run": run.path()});
+            let record = hunt::Record {
+                runs,
+                found: Some(serde_json::from_value(found).unwrap()),
+                ..hunt::Record::default()
+            };
+            let output = Output {
+                status: ExitStatus::from_raw(1 << 8),
+                stdout: serde_json::to_vec(&record).unwrap(),
+                stderr: Vec::new(),
+            };
+            assert_eq!(
+                results(&plan.units[2], &output).unwrap().assessment.gaps.len(),
+                gaps
+            );
+        }
     }
 
     #[test]

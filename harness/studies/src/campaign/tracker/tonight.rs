@@ -99,7 +99,7 @@ impl<'a> Tonight<'a> {
         for error in &results.assessment.errors {
             Event::Error(format!("{}: {error}", title(unit))).store(self.directory)?;
         }
-        if let Some(gap) = hidden_gap(results).filter(|_| !unit.is_search) {
+        if let Some(gap) = hidden_gap(results) {
             let (unit, detail) = (unit.id.clone(), gap.detail.clone());
             Event::Gap { unit, detail }.store(self.directory)?;
         }
