@@ -262,3 +262,14 @@ splitbrain.run_client(Client)
     workspace.run("system.toml --nodes 1 --schedule kill.toml --time-limit 5s", 1);
     assert_contains(&workspace.read("store/latest/clients.log"), &["connecting to n1"]);
 }
+
+#[test]
+fn a_shell_starts_programs_under_a_memory_fault_and_its_children_are_a_limit() {
+    let workspace = Workspace::new();
+    let system = "name = 'script'\nnodes = 1\ntest = [{ command = ['true'] }]\nprocess = [\n\
+        { command = ['sh', '-ec', 'sleep 600 & while :; do sleep 0.05; done'] },\n\
+        { name = 'server', command = ['sleep', '600'] },\n]";
+    workspace.write("system.toml", system);
+    workspace.run("system.toml --nemesis memory --time-limit 4s --seed 1", 0);
+    assert_contains(&workspace.read("store/latest/results.json"), &["child-processes"]);
+}
