@@ -48,6 +48,12 @@ impl Isolation {
         self.served_ms.is_none() || self.failed_ms.is_some() || self.serves_until_end()
     }
 
+    /// Whether it served until the end, and returned data older than half of the partition's duration.
+    #[must_use]
+    pub fn is_unbounded(&self) -> bool {
+        self.serves_until_end() && self.stalest_ms() > self.partition_ms / 2.0
+    }
+
     /// Whether the reads were frequent enough to show when it stopped.
     pub(super) fn is_precise(&self) -> bool {
         self.failed_ms
@@ -83,7 +89,7 @@ impl Minority {
         Some(match serving.peek().copied() {
             _ if isolations.is_empty() => return None,
             None => served_ms.map_or(Self::Never, Self::Stops),
-            Some(_) if serving.any(|it| it.stalest_ms() > it.partition_ms / 2.0) => Self::Unbounded,
+            Some(_) if serving.any(Isolation::is_unbounded) => Self::Unbounded,
             Some(_) => Self::Fresh,
         })
     }

@@ -34,7 +34,7 @@ impl Scenario {
 
     /// Why the long partition has no measurement.
     pub const NO_ISOLATIONS: &str = "late in the partition, the other nodes acknowledged no write, or the isolated node received \
-                                     too few reads; if you set a low --rate, raise it";
+                                     too few reads; if you set a low --rate, raise it; if no failover happened, raise --failover-time";
     /// Why the round trips of a read are unknown.
     pub const NO_ROUND_TRIPS: &str = "a read failed, the leader changed, or the latency did not grow by a whole number of \
                                       delays, as when reads wait for a timer or a CPU; try an idle host";

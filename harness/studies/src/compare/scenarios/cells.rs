@@ -28,6 +28,7 @@ use crate::compare::{example, joint};
 use crate::failure::Result;
 use crate::report::responders;
 use crate::test_file::Test;
+use crate::time_scale::{Failover, TimeScale};
 
 /// The models to refute, from the most serious anomaly to the least.
 const CANDIDATES: [Consistency; 3] = [
@@ -293,7 +294,10 @@ impl Finished<'_> {
             .filter(|it| !is_skipped(it))
             .map(observe)
             .collect();
+        let lacks_failover = self.results.failovers == Some(0)
+            && TimeScale::of(self.test).is_ok_and(|it| it.failover == Failover::Expected);
         cell.isolations = all
+            .filter(|it| !(lacks_failover && isolation::needs_failover(it)))
             .filter(|it| it.len() + skipped == self.results.faults_scheduled)
             .unwrap_or_default();
         cell.only_at_leader = skipped > 0 && !cell.isolations.is_empty();

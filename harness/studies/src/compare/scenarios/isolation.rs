@@ -81,3 +81,28 @@ pub(super) fn observe(
         .collect();
     (isolation.steady.total > 0 && isolation.is_conclusive()).then_some(isolation)
 }
+
+/// Whether these measurements count only if the isolated leader was replaced. Otherwise the partition may have been shorter
+/// than the timeout after which the nodes stop serving.
+pub(super) fn needs_failover(isolations: &[Isolation]) -> bool {
+    isolations.iter().any(|it| it.role == Role::Leader) && isolations.iter().any(Isolation::is_unbounded)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_unbounded_staleness_needs_the_failover_of_an_isolated_leader() {
+        let follower = |served_ms: f64| {
+            let mut isolation = Isolation::new(Role::Follower, 6e3);
+            isolation.served_ms = Some(served_ms);
+            isolation.staleness_ms.push((served_ms, served_ms));
+            isolation
+        };
+        let leader = || Isolation::new(Role::Leader, 6e3);
+        assert!(needs_failover(&[follower(5.9e3), leader()]));
+        assert!(!needs_failover(&[follower(4e3), leader()]));
+        assert!(!needs_failover(&[follower(5.9e3)]));
+    }
+}
