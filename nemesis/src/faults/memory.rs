@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use splitbrain_clock::real;
 
 use super::aim::Aim;
-use super::{Arena, Evidence, Fault, FaultError, is_excused};
+use super::{Arena, Effects, Evidence, Fault, FaultError, is_excused};
 use crate::node::Node;
 use crate::process::{Cause, Death, LATE_EXIT, LogMark, Memory, NodeState, ProcessError};
 
@@ -248,6 +248,13 @@ impl Fault for NoMemory {
 
     fn evidence_after(&mut self, _arena: Arena<'_>) -> Result<Evidence, FaultError> {
         Ok(self.after.clone())
+    }
+
+    fn take_effects(&mut self) -> Effects {
+        Effects {
+            has_failed_allocation: Some(self.logs.iter().any(|(node, _)| self.has_logged_failure(*node))),
+            ..Effects::default()
+        }
     }
 }
 

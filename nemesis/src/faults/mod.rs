@@ -174,6 +174,8 @@ pub struct Effects {
     pub surviving_nodes: Vec<Node>,
     /// How many requests of the nodes a disk fault rejected or delayed.
     pub disk_requests: Option<u64>,
+    /// Whether a node logged a failed allocation, if this is a memory fault.
+    pub has_failed_allocation: Option<bool>,
 }
 
 /// Why a fault could not be started, observed or stopped: a failure of the harness or the host, never a finding.

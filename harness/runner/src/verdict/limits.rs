@@ -1,6 +1,7 @@
 //! What the configuration of a run keeps out of its test.
 
 use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::faults::Effects;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Limit;
 
@@ -100,6 +101,17 @@ pub(crate) fn of_http() -> impl Iterator<Item = Limit> {
     splitbrain_drivers::http::limits().map(|(name, detail)| Limit::of_configuration(name, detail, None))
 }
 
+/// A server can serve from the memory that it already has, and then never sees a memory fault.
+pub(crate) fn of_memory_faults(effects: &[(String, Effects)]) -> Option<Limit> {
+    let has_failed = effects
+        .iter()
+        .filter_map(|(_, it)| it.has_failed_allocation)
+        .max()?;
+    let detail = "no node logged a failed allocation under the memory faults, so they may have had no effect";
+    let advice = "make the faults last longer, or raise --rate".to_owned();
+    (!has_failed).then(|| Limit::of_run("idle-memory-fault", detail, Some(advice)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -125,5 +137,19 @@ mod tests {
                 .any(|it| it.detail.contains("only 3 of 5 nodes"));
             assert_eq!(is_reported, expected, "{options}");
         }
+    }
+
+    #[test]
+    fn memory_faults_are_a_limit_unless_an_allocation_failed() {
+        let is_reported = |faults: [Option<bool>; 2]| {
+            let effects = faults.map(|has_failed| {
+                let mut effects = Effects::default();
+                effects.has_failed_allocation = has_failed;
+                (String::new(), effects)
+            });
+            of_memory_faults(&effects).is_some()
+        };
+        let runs = [[None, Some(false)], [Some(true), Some(false)], [None, None]];
+        assert_eq!(runs.map(is_reported), [true, false, false]);
     }
 }
