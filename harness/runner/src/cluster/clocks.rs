@@ -7,7 +7,8 @@ use splitbrain_nemesis::network::Namespace;
 use splitbrain_nemesis::process::{ClockControl, find_faketime};
 use splitbrain_nemesis::schedule::FaultVariant;
 use splitbrain_nemesis::schedule::{DRIFT, FaultKind};
-use splitbrain_reports::assessment::Limit;
+use splitbrain_reports::assessment::{FindingKind, Limit};
+use splitbrain_reports::results::{RunResults, SystemError};
 use splitbrain_systems::Clocks;
 
 use crate::config::test_file::Test;
@@ -91,11 +92,56 @@ pub(crate) fn drift_limit(test: &Test) -> Option<Limit> {
     drifts.then(|| Limit::of_configuration("drift", detail, None))
 }
 
+/// A likely cause if a node with libfaketime failed before any fault. The library breaks `time.sleep` of Python 3.11, for example.
+pub(crate) fn faketime_hint(test: &Test, results: &RunResults) -> Option<String> {
+    let is_preloaded = test.system().ok()?.properties().clocks == Clocks::Preload
+        && test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks)
+        && !test.skews_virtual_clocks();
+    let hint = "hint: a node failed before the first fault, and libfaketime breaks some programs; remove `libfaketime` \
+                from the system file, or omit the clock faults";
+    (is_preloaded && has_failed_before_faults(results)).then(|| hint.to_owned())
+}
+
+fn has_failed_before_faults(results: &RunResults) -> bool {
+    let first_ns = results.faults.iter().map(|it| it.start_ns).min();
+    let is_early =
+        |time_ns: Option<u64>| first_ns.is_none_or(|first_ns| time_ns.is_some_and(|ns| ns < first_ns));
+    let mut findings = results.assessment.findings.iter();
+    results.system_error == Some(SystemError::NoStart)
+        || findings.any(|it| it.kind == FindingKind::Crash && is_early(it.time_ns))
+}
+
 pub(crate) fn no_faketime() -> Failure {
     Failure::Host {
         problem: "clock faults for this system require libfaketime, which is not installed".to_owned(),
         mend: Some(
             "sudo apt-get install libfaketime, or remove `libfaketime` from the system file".to_owned(),
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::assessment::Finding;
+    use splitbrain_reports::results::FaultRecord;
+
+    use super::*;
+
+    #[test]
+    fn a_crash_after_a_fault_is_not_attributed_to_libfaketime() {
+        let is_early = |time_ns: u64| {
+            let mut crash = Finding::crash("n1", None, "");
+            crash.time_ns = Some(time_ns);
+            let mut results = RunResults {
+                faults: vec![FaultRecord {
+                    start_ns: 10,
+                    ..FaultRecord::default()
+                }],
+                ..RunResults::default()
+            };
+            results.assessment.findings.push(crash);
+            has_failed_before_faults(&results)
+        };
+        assert_eq!([9, 11].map(is_early), [true, false]);
     }
 }

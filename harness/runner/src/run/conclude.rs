@@ -457,7 +457,9 @@ impl<'a> Conclusion<'a> {
 
     fn add_notes(&mut self, more: impl Iterator<Item = String>) {
         let (test, recorded, results) = (self.test, self.recorded, &mut self.results);
+        let faketime = clocks::faketime_hint(test, results);
         results.hints = notes::hints(test, recorded);
+        results.hints.extend(faketime);
         let mut notes = notes::notes(
             test,
             recorded,
