@@ -463,7 +463,7 @@ fn files(test: &Test, extras: &Extras) -> String {
     let toml = |name: &str, text: String| StoredFile {
         path: name.into(),
         bytes: text.len() as u64,
-        text: Some(text).filter(|text| text.len() <= TOML_MAX),
+        text: Some(text).filter(|text| text.len() <= TOML_MAX && !system_files::has_private_key(text)),
     };
     let system = test
         .spec()
@@ -642,5 +642,26 @@ mod tests {
         ] {
             assert!(text.contains(part) && !text.contains("/home/me"), "{text}");
         }
+    }
+
+    #[test]
+    fn a_system_file_with_a_private_key_is_not_quoted() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("system.toml");
+        let system =
+            "name = 'mine'\ncommand = ['sh', '-----BEGIN PRIVATE KEY-----']\nread-mode = [{ name = 'any' }]";
+        fs::write(&path, system).unwrap();
+        let line = format!("splitbrain run --system {}", path.display());
+        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let extras = Extras {
+            log: Vec::new(),
+            cause: Cause::default(),
+            attempts: Vec::new(),
+            shrinking: None,
+            are_original: true,
+            files: Vec::new(),
+        };
+        let text = files(&test, &extras);
+        assert!(text.contains("Not included") && !text.contains("BEGIN"), "{text}");
     }
 }

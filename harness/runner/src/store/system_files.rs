@@ -35,8 +35,13 @@ pub struct StoredFile {
 
 /// Stores the files of the run's system, if a file describes it.
 pub(crate) fn store(test: &Test, run: &RunFolder) -> Result<()> {
-    if test.spec().is_none() {
+    let Some(spec) = test.spec() else {
         return Ok(());
+    };
+    if has_private_key(&spec.to_toml()) {
+        crate::output::note_once(
+            "warning: the system file contains a private key, which is stored with the run; move the key to its own file",
+        );
     }
     let json = serde_json::to_vec_pretty(&collect(test)).expect("the paths come from UTF-8 text");
     RunFolder::write(&run.path().join(STORED), &json)
@@ -73,7 +78,8 @@ pub fn stored(run: &RunFolder) -> Option<Vec<StoredFile>> {
 }
 
 /// Whether a text has a private key in the format of PEM, OpenSSH or PGP.
-fn has_private_key(text: &str) -> bool {
+#[must_use]
+pub fn has_private_key(text: &str) -> bool {
     text.contains("PRIVATE KEY-----") || text.contains("PRIVATE KEY BLOCK-----")
 }
 
