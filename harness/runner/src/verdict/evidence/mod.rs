@@ -17,6 +17,7 @@ use splitbrain_reports::results::{Condition, FaultRecord};
 use super::corruption::corrupts_minority;
 use crate::cluster::deployment::Kind;
 pub use crate::compat::results::{note, quiet_ops};
+use crate::config::minority::partial_replicas;
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::units::Span;
 use observed::see_logs;
@@ -214,6 +215,11 @@ impl Observed<'_> {
         let problem =
             (self.failovers == 0).then(|| "no failover happened when faults removed the leader".to_owned());
         let advice = || {
+            if partial_replicas(test).is_some_and(|replicas| replicas < 3) {
+                return "a failover needs three replicas; raise `replicas`, or set `failover = false` and omit `majority` \
+                        in the system file, so that the run does not wait for one"
+                    .to_owned();
+            }
             let wait = test.schedule.failover_wait_ms.map(Span::millis);
             let more_time = match (&test.schedule_file, wait) {
                 (Some(_), _) => format!(
