@@ -174,7 +174,7 @@ impl Observed<'_> {
                 .clone()
                 .any(|fault| fault.kind == FaultKind::CorruptFile.name())
             {
-                "these variants of corrupt-file are for systems that exit when they find a corrupted file; use corrupt-file:minority-bit-flip".to_owned()
+                "these variants of corrupt-file need a node that exits if its largest file is corrupted; otherwise name the files, as in corrupt-file:minority-bit-flip:*.wal".to_owned()
             } else if self.test.spec().is_some()
                 && (unverified.clone()).any(|fault| fault.kind == FaultKind::Membership.name())
             {
