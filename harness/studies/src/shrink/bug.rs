@@ -273,6 +273,14 @@ pub(crate) fn has_same_error(original: &RunResults, results: &RunResults) -> Opt
     (!errors.is_empty()).then(|| errors.iter().any(|error| error.is_in(results)))
 }
 
+/// Whether [`Bug::Loss`] rejects a run with this finding, although its target is that of an `original` finding.
+pub(super) fn lacks_loss(finding: &Finding, results: &RunResults, original: &[Finding]) -> bool {
+    let target = Target::of_finding(finding);
+    let is_loss =
+        |it: &Finding| it.missed_writes == Some(MissedWrites::Lost) && Target::of_finding(it).covers(&target);
+    finding.confirmed && !may_have_loss(results) && original.iter().any(is_loss)
+}
+
 fn may_have_loss(results: &RunResults) -> bool {
     results
         .assessment
@@ -315,6 +323,9 @@ mod tests {
         let bug = Bug::Shown(Target::all(&runs[0])).keeping_loss(&runs[0]);
         assert_eq!(runs.each_ref().map(|it| bug.is_in(it)), [true, true, false]);
         assert!(!bug.of_any_kind().resembles(&runs[2]));
+        let is_other =
+            |it: &RunResults| lacks_loss(&it.assessment.findings[0], it, &runs[0].assessment.findings);
+        assert_eq!(runs.each_ref().map(is_other), [false, false, true]);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
-use super::bug::{Bug, Detail};
+use super::bug::{Bug, Detail, lacks_loss};
 use super::player::{Play, Played, Stop};
 use super::progress::Progress;
 use super::record::{Other, Step};
@@ -134,7 +134,9 @@ impl Bench {
         let (bug, mut copy) = (bug.filter(|bug| bug.is_in(results)), None);
         for finding in &results.assessment.findings {
             let mut target = Target::of_finding(finding);
-            let detail = self.new_detail(finding);
+            let detail = self.new_detail(finding).map(|it| it.to_string()).or_else(|| {
+                lacks_loss(finding, results, &self.original).then(|| "without lost writes".to_owned())
+            });
             if detail.is_none() && self.known.iter().any(|known| known.covers(&target))
                 || bug.is_some_and(|bug| bug.explains(finding))
             {
