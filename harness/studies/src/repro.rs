@@ -123,6 +123,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
     let folder = RunFolder::open(&options.run)?;
     let was = read_results(&folder)?;
     let test = again(&folder, options)?;
+    note_upgrade_file(&test);
     let mut found = Found {
         run: options.run.clone(),
         command: rerun::command(&test, test.has_all_read_modes),
@@ -264,6 +265,18 @@ fn again(folder: &RunFolder, options: &ReproOptions) -> Result<Test> {
         test.forget_how_faults_were_drawn();
     }
     Ok(test)
+}
+
+/// Reports that a repetition uses the current second system file, because a run stores only its path.
+pub(crate) fn note_upgrade_file(test: &Test) {
+    if let Some(target) = &test.upgrade_to
+        && crate::catalog::names_a_file(target)
+        && Path::new(target).is_file()
+    {
+        output::note(&format!(
+            "note: using the current content of {target}, which may have changed since the run"
+        ));
+    }
 }
 
 /// For a missing absolute path, as in a run from another checkout, its longest suffix that exists as a relative path.

@@ -151,6 +151,7 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
         return Err(Failure::Usage(format!("--{name} must be more than 0")));
     }
     let stored = Stored::open(&options.run)?;
+    crate::repro::note_upgrade_file(&stored.test);
     sought(options, &stored)?;
     let speeds = stored.speeds(options.speed)?;
     splitbrain_nemesis::node::Node::display_from(stored.test.first_node());
