@@ -172,7 +172,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
             .flat_map(|found| &found.answered)
             .next()
         {
-            said.push_str(&format!(". {}", answered.text));
+            said.push_str(&format!("; {}", answered.text));
         }
         output::note(output::paragraph(&said, 0, output::width()).trim_end());
     }
