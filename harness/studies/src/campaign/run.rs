@@ -153,6 +153,12 @@ impl<'a, 'b> Campaign<'a, 'b> {
     fn play(&mut self) -> Result<Option<Exit>> {
         let (mut over_budget, mut of_others) = (Vec::new(), 0);
         let mut changed = Vec::new();
+        if self.jobs > 1 && self.queue.len() > 1 && self.queue.iter().any(|at| self.plan.units[*at].is_search)
+        {
+            output::note(
+                "note: a hunt uses all idle CPUs, so units beside it may be slow or `unknown`; use --jobs 1 to avoid that",
+            );
+        }
         // What fails stops new units; those that are running come to their end, and what they find is kept.
         let mut failure = None;
         loop {
