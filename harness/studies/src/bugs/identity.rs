@@ -50,6 +50,16 @@ impl Identity {
         self
     }
 
+    /// Whether both are the same crash in files with one name but different directories, as after a checkout is renamed.
+    pub(crate) fn differs_by_directory(&self, other: &Self) -> bool {
+        let (Some((own, _)), Some((theirs, _))) = (&self.location, &other.location) else {
+            return false;
+        };
+        self.symptom.matches(&other.symptom)
+            && file(own) != file(theirs)
+            && file(without_directory(own)) == file(without_directory(theirs))
+    }
+
     /// Whether an occurrence on this build is this bug.
     pub(crate) fn explains(&self, found: &Occurrence, build: &Build) -> bool {
         (self.has_cause(found, build) || self.loses_faults(found, build)) && self.has_symptom(found, build)
@@ -252,6 +262,8 @@ mod tests {
             .map(|it| run(&[(&crash(it), Some(25))]).remove(0));
         let known = Identity::new(&first, &build("a"));
         assert!(!known.explains(&other, &build("b")) && known.explains(&moved, &build("b")));
+        let differs = |found: &Occurrence| known.differs_by_directory(&Identity::new(found, &build("b")));
+        assert!(differs(&other) && !differs(&first));
         assert!(known.in_other_checkout().explains(&other, &build("b")));
     }
 

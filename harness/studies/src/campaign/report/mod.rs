@@ -191,6 +191,18 @@ impl Report {
                 untested.join(", ")
             ));
         }
+        for new in ledger.bugs.iter().filter(|bug| bug.first_seen == *night) {
+            let mut older = ledger
+                .bugs
+                .iter()
+                .filter(|it| it.system == new.system && it.first_seen < new.first_seen);
+            if let Some(old) = older.find(|it| it.identity.differs_by_directory(&new.identity)) {
+                self.notes.push(format!(
+                    "{} resembles {}, but its source file is in another directory; if you renamed the checkout, restore its name",
+                    new.id, old.id
+                ));
+            }
+        }
         let entry = |bug: &Bug| {
             let mut entry = Entry::new(bug, night, baseline, directories);
             entry.targets = ledger.targets_of(bug);
