@@ -1,6 +1,6 @@
 //! Finds a client that never completed a final read, so that the final state of its replica is unknown.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::interval;
 use crate::call::{Call, Datum, Marks, Process};
@@ -9,6 +9,8 @@ use crate::model::rules::Findings;
 
 const EARLY_READ: &str = "a process's last final read began before the last update was acknowledged, so the final state of \
     its replica was not checked";
+const NO_READ: &str =
+    "a process that had read made no final read, so the final state of its replica may be unchecked";
 
 /// The final reads of one process on one object.
 struct Reader {
@@ -25,6 +27,8 @@ struct Reader {
 #[derive(Default)]
 struct Object {
     readers: FxHashMap<Process, Reader>,
+    /// The processes with any successful read, except those that a new process replaces after an indeterminate call.
+    all_readers: FxHashSet<Process>,
     /// The latest end of an acknowledged update, and the latest start of any update.
     acknowledged_ns: Option<u64>,
     begun_ns: Option<u64>,
@@ -45,6 +49,11 @@ impl Readers {
         let first_read_ns = self.first_read_ns.entry(call.process.clone());
         let first_read_ns = *first_read_ns.or_insert(may_be_final.then_some(start_ns));
         let object = self.objects.entry(call.key.clone()).or_default();
+        if call.outcome == Outcome::Info {
+            object.all_readers.remove(&call.process);
+        } else if is_read && call.outcome == Outcome::Ok {
+            object.all_readers.insert(call.process.clone());
+        }
         if !is_read && call.outcome != Outcome::Fail {
             object.acknowledged_ns = object.acknowledged_ns.max(end_ns);
             object.begun_ns = Some(start_ns);
@@ -74,6 +83,8 @@ impl Readers {
         // Only a warning, because the client may have read again as another process.
         if self.objects.values().any(Object::has_early_reader) {
             findings.warn(EARLY_READ);
+        } else if self.objects.values().any(Object::has_missing_reader) {
+            findings.warn(NO_READ);
         }
         let abandoned = self.objects.values().filter_map(Object::abandoned).min();
         if let Some(process) = abandoned {
@@ -92,6 +103,12 @@ impl Object {
     fn has_early_reader(&self) -> bool {
         (self.readers.values())
             .any(|reader| reader.failed_ns.is_none() && Some(reader.last_start_ns) <= self.acknowledged_ns)
+    }
+
+    /// Whether a process read only before the final reads, and no new process can have read in its place.
+    fn has_missing_reader(&self) -> bool {
+        !self.readers.values().any(|reader| reader.is_new)
+            && (self.all_readers.iter()).any(|process| !self.readers.contains_key(process))
     }
 
     /// A process whose final read failed, and that no new process can have retried.

@@ -120,3 +120,14 @@ fn a_final_read_before_the_last_update_has_a_warning() {
     };
     assert_eq!([0, 1].map(warnings), [1, 0]);
 }
+
+#[test]
+fn a_reader_without_a_final_read_has_a_warning() {
+    let before = op(1, "read", "nil", "ok", "[]") + &ok(0, "broadcast", "4");
+    let warnings = |process| {
+        report(BuiltIn::Broadcast, &[&before, &final_read(process, "ok", "[4]")])
+            .warnings
+            .len()
+    };
+    assert_eq!([0, 1, 11].map(warnings), [1, 0, 0]);
+}
