@@ -195,3 +195,21 @@ fn is_unavailable(results: &RunResults) -> bool {
     let is_complete = results.faults.len() == results.faults_scheduled && !results.overloaded;
     is_complete && !gaps.is_empty() && gaps.iter().all(|it| it.name == TRIGGERS_FIRED)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repetition_supplies_the_scope_of_its_measurement() {
+        let mut column = Column::new(Scenario::LongPartition);
+        for is_repetition in [false, true] {
+            let mut observation = Observation::not_tested("kv", "local", "");
+            observation.cell.outcome = Outcome::Allowed;
+            (observation.is_missed, observation.cell.only_at_leader) = (!is_repetition, is_repetition);
+            column.record(observation);
+        }
+        let kept = column.observation("kv", "local").unwrap();
+        assert!(kept.cell.only_at_leader && !kept.is_missed);
+    }
+}
