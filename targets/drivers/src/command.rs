@@ -5,6 +5,7 @@
 
 use std::fs::OpenOptions;
 use std::io;
+use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -43,7 +44,8 @@ pub const COMMAND: ClientProgram = ClientProgram(None);
 struct Pool {
     /// The command for each node with clients.
     programs: Vec<(NodeId, Program)>,
-    hosts: Hosts,
+    /// It is never modified, and the released [`ClientProgram`] is unwind safe.
+    hosts: AssertUnwindSafe<Hosts>,
     /// The prefix of the run on an existing cluster.
     key_prefix: String,
     log: PathBuf,
@@ -91,8 +93,9 @@ impl Pool {
             .find(|(id, _)| *id == node)
             .ok_or_else(not_configured)?;
         // Several nodes of an existing cluster may share an address.
-        let own = self.hosts.get(node);
-        let mut candidates = std::iter::once(own).chain(&self.hosts.0);
+        let hosts: &Hosts = &self.hosts;
+        let own = hosts.get(node);
+        let mut candidates = std::iter::once(own).chain(&hosts.0);
         let server = candidates
             .find(|host| host.addr(to.addr.port()) == to.addr)
             .unwrap_or(own);
@@ -398,7 +401,7 @@ impl ClientProgram {
                 .map(|host| host.id)
                 .zip(programs)
                 .collect(),
-            hosts: settings.hosts.clone(),
+            hosts: AssertUnwindSafe(settings.hosts.clone()),
             key_prefix: settings.hosts.key_prefix(),
             log: settings.logs.join(LOG),
             has_unfinished_set_up: AtomicBool::new(false),
