@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Output;
 
 use serde::Deserialize;
-use splitbrain_reports::assessment::{Assessment, Gap};
+use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{OpCounts, RunResults, RunVerdict};
 
 use super::file::CampaignFile;
@@ -154,8 +154,7 @@ pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
         // Every finding of a hunt names its run.
         results.assessment.absorb(&assessment, Path::new(""));
         // A finding hides that the hunt lacks evidence, and one run's gaps are not those of the hunt.
-        let missing = record.missing_evidence();
-        results.assessment.gaps = Vec::from_iter(missing.map(|detail| Gap::new("evidence", detail, None)));
+        results.assessment.gaps = Vec::from_iter(record.evidence_gap());
         let errors = record
             .failed
             .iter()

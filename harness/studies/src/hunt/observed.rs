@@ -131,10 +131,9 @@ impl Observed {
                 Some("hunt again with --jobs 1 on an idle host".to_owned()),
             )
         });
-        let missing = record.missing_evidence().filter(|_| record.found.is_none());
+        let missing = record.evidence_gap().filter(|_| record.found.is_none());
         assessment.gaps.extend(
             missing
-                .map(|detail| Gap::new("evidence", detail, None))
                 .into_iter()
                 .chain(stalled)
                 .chain(self.late_exit.iter().map(|(_, gap)| gap.clone())),

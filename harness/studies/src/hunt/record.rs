@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assertions::Status;
 use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::assessment::Gap;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use super::crash_points::{self, CrashPoint};
@@ -195,6 +196,12 @@ impl Record {
             (_, Some(0)) if self.requires_failover => Some(NO_FAILOVER.to_owned()),
             _ => None,
         }
+    }
+
+    /// The [missing evidence](Self::missing_evidence) as a gap.
+    pub(crate) fn evidence_gap(&self) -> Option<Gap> {
+        let detail = self.missing_evidence()?;
+        Some(Gap::new("evidence", detail, None))
     }
 
     fn incomplete(&self) -> Option<String> {

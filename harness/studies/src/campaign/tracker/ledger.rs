@@ -384,7 +384,7 @@ fn is_consistent(unit: &Unit, record: &Record, events: &[Event]) -> bool {
     let is_gap = |event: &Event| matches!(event, Event::Gap { unit: id, .. } if *id == unit.id);
     match record.verdict {
         RunVerdict::Pass => true,
-        // The gaps of a hunt are not recorded.
+        // A hunt with a finding records only a lack of evidence, and not its other gaps.
         RunVerdict::Violation if !unit.is_search && record.failures().next().is_some() => {
             record.failures().all(is_assertion) && !events.iter().any(is_gap)
         }
