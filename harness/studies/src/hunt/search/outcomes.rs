@@ -101,10 +101,8 @@ impl Search<'_> {
         self.record.load_seconds += results.load_seconds;
         self.record.faults += results.faults.len() as u64;
         self.record.ops += results.ops.ok;
-        // Its leader may have changed only after the healing.
-        let lacks_failover = results.evidence.iter().any(|it| it.name == FAILOVER && !it.met);
-        if let Some(failovers) = self.record.failovers.as_mut().filter(|_| !lacks_failover) {
-            *failovers += results.failovers.unwrap_or(0);
+        if let Some(failovers) = self.record.failovers.as_mut() {
+            *failovers += failovers_under_faults(results);
         }
         let is_complete = !results.interrupted && self.record.weigh_evidence(results);
         let is_overdue = self.overdue.as_ref().is_some_and(|runs| runs.contains(&run));
@@ -271,6 +269,14 @@ impl Search<'_> {
     }
 }
 
+/// The failovers of a run, or 0 if its leader changed only after the healing, for which the old leader may be necessary.
+fn failovers_under_faults(results: &RunResults) -> u64 {
+    let condition = results.evidence.iter().find(|it| it.name == FAILOVER);
+    // Faults that name their nodes have no such condition. Only a failover during its fault has a duration.
+    let has_one = condition.map_or(results.failover_ms.is_some(), |it| it.met);
+    results.failovers.filter(|_| has_one).unwrap_or(0)
+}
+
 /// Whether most requests timed out, although no fault was ever injected.
 fn is_overloaded(results: &RunResults) -> bool {
     results.faults.is_empty() && results.ops.info > results.ops.ok
@@ -302,5 +308,21 @@ mod tests {
         assert!(alike("n1 ended; so did n2", "n1 ended; so did n2 and n3"));
         assert!(!alike("n1 ended; so did n2", "n1 ended; so did n2; n3 panicked"));
         assert!(!alike("n2 exited", "no node led within 20 s"));
+    }
+
+    #[test]
+    fn an_election_after_the_healing_is_not_a_failover() {
+        let count = |met: Option<bool>, failover_ms| {
+            let condition =
+                |met| serde_json::json!({"name": FAILOVER, "met": met, "required": true, "detail": ""});
+            failovers_under_faults(&RunResults {
+                failovers: Some(2),
+                failover_ms,
+                evidence: Vec::from_iter(met.map(|met| serde_json::from_value(condition(met)).unwrap())),
+                ..RunResults::default()
+            })
+        };
+        assert_eq!([count(Some(true), None), count(None, Some(900.0))], [2, 2]);
+        assert_eq!([count(Some(false), None), count(None, None)], [0, 0]);
     }
 }
