@@ -5,6 +5,7 @@ use splitbrain_nemesis::faults::Effects;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Limit;
 
+use super::evidence::IDLE_MEMORY_FAULT;
 use crate::cluster::container;
 use crate::config::minority::partial_replicas;
 use crate::config::test_file::Test;
@@ -109,7 +110,7 @@ pub(crate) fn of_memory_faults(effects: &[(String, Effects)]) -> Option<Limit> {
         .max()?;
     let detail = "no node logged a failed allocation under the memory faults, so they may have had no effect";
     let advice = "make the faults last longer, or raise --rate".to_owned();
-    (!has_failed).then(|| Limit::of_run("idle-memory-fault", detail, Some(advice)))
+    (!has_failed).then(|| Limit::of_run(IDLE_MEMORY_FAULT, detail, Some(advice)))
 }
 
 #[cfg(test)]

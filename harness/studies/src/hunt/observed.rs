@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::{Assessment, Gap, Limit};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
@@ -10,7 +11,9 @@ use super::record::Record;
 use crate::executor::stalls::{has_worked, is_stalled};
 use crate::exit::Exit;
 use crate::output;
-use crate::verdict::evidence::{DATA_ELSEWHERE, LATE_EXIT, RECOVERED, SERVED_AT_THE_END, TARGETS_RUNNING};
+use crate::verdict::evidence::{
+    DATA_ELSEWHERE, IDLE_MEMORY_FAULT, LATE_EXIT, RECOVERED, SERVED_AT_THE_END, TARGETS_RUNNING,
+};
 
 /// The union of the findings and warnings of all runs, and the gaps that are still open.
 #[derive(Default)]
@@ -23,6 +26,9 @@ pub(super) struct Observed {
     interrupted_runs: u64,
     /// The runs that abandoned their schedule, but then recovered.
     slow_recoveries: u64,
+    /// The limit of the runs whose memory faults had no visible effect. One run with an effect removes it.
+    idle_memory: Option<Limit>,
+    has_failed_allocation: bool,
 }
 
 fn has_recovered(results: &RunResults) -> bool {
@@ -44,6 +50,18 @@ impl Observed {
         if self.all.limits.iter().all(|it| it.name != DATA_ELSEWHERE) {
             let limit = assessment.limits.iter().find(|it| it.name == DATA_ELSEWHERE);
             self.all.limits.extend(limit.cloned());
+        }
+        let has_memory_fault = results
+            .faults
+            .iter()
+            .any(|it| it.kind == FaultKind::Memory.name() && it.proven);
+        match assessment
+            .limits
+            .into_iter()
+            .find(|it| it.name == IDLE_MEMORY_FAULT)
+        {
+            Some(limit) => self.idle_memory = Some(limit),
+            None => self.has_failed_allocation |= has_memory_fault && !results.interrupted,
         }
     }
 
@@ -97,7 +115,8 @@ impl Observed {
             );
             Limit::of_run("slow-recoveries", detail, None)
         });
-        interrupted.into_iter().chain(slow)
+        let idle_memory = self.idle_memory.clone().filter(|_| !self.has_failed_allocation);
+        interrupted.into_iter().chain(slow).chain(idle_memory)
     }
 
     /// Records that a run has moved.
@@ -299,5 +318,26 @@ mod tests {
             observed.add(&results, Path::new("run"));
         }
         assert_eq!(observed.assessment(&Record::default()).limits.len(), 1);
+    }
+
+    #[test]
+    fn memory_faults_are_a_limit_until_one_has_an_effect() {
+        let mut observed = Observed::default();
+        let mut limits_after = |kind: FaultKind, is_idle: bool| {
+            let mut results = samples::run(&[]);
+            results.faults.push(splitbrain_reports::results::FaultRecord {
+                kind: kind.name().to_owned(),
+                proven: true,
+                ..Default::default()
+            });
+            let limit = is_idle.then(|| Limit::of_run(IDLE_MEMORY_FAULT, "", None));
+            results.assessment.limits.extend(limit);
+            observed.add(&results, Path::new("run"));
+            observed.assessment(&Record::default()).limits.len()
+        };
+        assert_eq!(limits_after(FaultKind::Memory, true), 1);
+        assert_eq!(limits_after(FaultKind::Kill, false), 1);
+        assert_eq!(limits_after(FaultKind::Memory, false), 0);
+        assert_eq!(limits_after(FaultKind::Memory, true), 0);
     }
 }

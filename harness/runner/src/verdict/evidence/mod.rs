@@ -49,6 +49,9 @@ pub const OF_CONFIGURATION: [&str; 3] = [TERMS_REPORTED, CORRUPTION_READ, COMMAN
 /// The name of the condition that disk faults could affect the data. It is listed only if it is not met.
 pub const DATA_ON_DISK: &str = "data-on-disk";
 
+/// The limit of a run in which no allocation is known to have failed under a memory fault.
+pub const IDLE_MEMORY_FAULT: &str = "idle-memory-fault";
+
 /// The condition that faults reached running nodes.
 pub const TARGETS_RUNNING: &str = "targets-running";
 /// How that condition describes a node that exited during the faults instead of before them.
