@@ -35,16 +35,22 @@ pub struct StoredFile {
 
 /// Stores the files of the run's system, if a file describes it.
 pub(crate) fn store(test: &Test, run: &RunFolder) -> Result<()> {
-    let Some(spec) = test.spec() else {
+    if test.spec().is_none() {
         return Ok(());
-    };
-    if has_private_key(&spec.to_toml()) {
+    }
+    warn_of_inline_key(test);
+    let json = serde_json::to_vec_pretty(&collect(test)).expect("the paths come from UTF-8 text");
+    RunFolder::write(&run.path().join(STORED), &json)
+}
+
+/// Warns of a key in the system file itself, which `repro` needs unchanged. Commands that hide the output of their runs
+/// call this too.
+pub fn warn_of_inline_key(test: &Test) {
+    if test.spec().is_some_and(|spec| has_private_key(&spec.to_toml())) {
         crate::output::note_once(
             "warning: the system file contains a private key, which is stored with the run; move the key to its own file",
         );
     }
-    let json = serde_json::to_vec_pretty(&collect(test)).expect("the paths come from UTF-8 text");
-    RunFolder::write(&run.path().join(STORED), &json)
 }
 
 /// Masks the stored files again. A template may have read a secret after they were stored.

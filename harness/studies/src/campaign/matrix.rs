@@ -33,6 +33,7 @@ pub(super) fn units(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<(usi
             ..options.clone()
         };
         let test = config::configure(seeded)?;
+        crate::system_files::warn_of_inline_key(&test);
         let own = test.spec();
         let described_by = own
             .and_then(|own| own.path())

@@ -228,6 +228,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         build: options.build.clone(),
         ..settings
     })?;
+    crate::system_files::warn_of_inline_key(&test);
     let scale = TimeScale::of(&test)?;
     // Maelstrom programs fail over within a second or two, and the results of a test suite count only at speed 1.
     let is_server = system
