@@ -90,6 +90,18 @@ pub(super) fn describe(commit: &Commit) -> String {
     }
 }
 
+/// A warning if `--good` logs a line of the bug's forbidden pattern that `--bad` does not log.
+fn earlier_wording(others: &[OtherBug], symptom: &Symptom, [good, bad]: [&String; 2]) -> Option<String> {
+    let mut lines = others.iter().filter(|it| symptom.is_other_line(&it.symptom));
+    let line = lines.find(|it| it.commits.contains(good) && !it.commits.contains(bad))?;
+    Some(format!(
+        " It may only have reworded the line, because --good has this finding instead: {}. If that is the same bug, bisect \
+         the run {} with an earlier --good.",
+        line.bug,
+        line.run.display()
+    ))
+}
+
 impl Report {
     pub(super) fn new(
         end: Result<End, Stop>,
@@ -123,6 +135,11 @@ impl Report {
         (report.outcome, report.exit, report.reason) = report.conclude(end);
         if report.outcome == Outcome::Found {
             report.first_bad = report.candidates.first().cloned();
+            report.reason.extend(earlier_wording(
+                &report.other_bugs,
+                symptom,
+                [&report.good, &report.bad],
+            ));
         } else if report.outcome != Outcome::SameBuild && report.has_same_build() {
             report.reason += " --good and --bad had the same digest and version. ";
             report.reason += SAME_BUILD_FIX;
@@ -286,5 +303,34 @@ impl Report {
             text += &format!("report  {}\n", run.join("report.html").display());
         }
         text + &format!("files   {}\n", self.directory.display())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_that_only_the_good_commit_logs_may_be_an_earlier_wording() {
+        let line = |text: &str| {
+            let mut finding = crate::samples::findings().remove(1);
+            finding.message = Some(text.to_owned());
+            Symptom::all(&crate::samples::run(&[finding])).remove(0)
+        };
+        let [good, bad] = ["good", "bad"].map(str::to_owned);
+        let warns = |commits: &[&String]| {
+            let other = OtherBug {
+                symptom: line("bad page"),
+                has_same_symptom: false,
+                bug: String::new(),
+                commits: commits.iter().copied().cloned().collect(),
+                run: PathBuf::new(),
+            };
+            earlier_wording(&[other], &line("corrupt page"), [&good, &bad]).is_some()
+        };
+        assert_eq!(
+            [warns(&[&good]), warns(&[&good, &bad]), warns(&[&bad])],
+            [true, false, false]
+        );
     }
 }

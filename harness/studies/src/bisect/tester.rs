@@ -45,7 +45,7 @@ impl From<Failure> for Stop {
 #[derive(Serialize)]
 pub(super) struct OtherBug {
     #[serde(skip)]
-    symptom: Symptom,
+    pub(super) symptom: Symptom,
     /// Whether it differs from the bug in question only by its faults.
     #[serde(skip)]
     pub(super) has_same_symptom: bool,
