@@ -19,7 +19,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use super::aim::Aim;
-use super::{Arena, Evidence, Fault, FaultError, right_clock};
+use super::{Arena, Effects, Evidence, Fault, FaultError, right_clock};
 use crate::conductor::StopRequest;
 use crate::node::Node;
 use crate::process::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading, NodeState};
@@ -91,6 +91,8 @@ pub(super) struct Clock {
     refused: Vec<(Node, String)>,
     /// The nodes whose programs ignored libfaketime at the injection. They may have stopped by the end of the fault.
     unaffected: Vec<Node>,
+    /// The nodes of which at least one program did.
+    partly_unaffected: Vec<Node>,
     worker: Option<(StopRequest, JoinHandle<Vec<Struck>>)>,
 }
 
@@ -121,6 +123,7 @@ impl Clock {
             claims: Vec::new(),
             refused: Vec::new(),
             unaffected: Vec::new(),
+            partly_unaffected: Vec::new(),
             worker: None,
         }
     }
@@ -175,7 +178,10 @@ impl Fault for Clock {
         thread::sleep(self.bend.settling());
         self.struck.iter_mut().for_each(|struck| struck.settle(self.bend));
         let nodes = self.struck.iter().map(|struck| struck.node);
-        self.unaffected = nodes
+        self.partly_unaffected = nodes
+            .filter(|node| arena.nodes.partly_ignores_libfaketime(*node))
+            .collect();
+        self.unaffected = (self.partly_unaffected.iter().copied())
             .filter(|node| arena.nodes.ignores_libfaketime(*node))
             .collect();
         let (stop, bend, struck) = (StopRequest::new(), self.bend, self.struck.clone());
@@ -215,6 +221,13 @@ impl Fault for Clock {
             );
         }
         Ok(evidence)
+    }
+
+    fn take_effects(&mut self) -> Effects {
+        Effects {
+            partly_skewed_nodes: std::mem::take(&mut self.partly_unaffected),
+            ..Effects::default()
+        }
     }
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {

@@ -176,6 +176,8 @@ pub struct Effects {
     pub disk_requests: Option<u64>,
     /// Whether a node logged a failed allocation, if this is a memory fault.
     pub has_failed_allocation: Option<bool>,
+    /// The nodes with a program whose clock libfaketime could not skew.
+    pub partly_skewed_nodes: Vec<Node>,
 }
 
 /// Why a fault could not be started, observed or stopped: a failure of the harness or the host, never a finding.

@@ -103,6 +103,11 @@ pub trait Nodes: Sync {
         false
     }
 
+    /// Whether its clock uses libfaketime, which does not affect one of its programs.
+    fn partly_ignores_libfaketime(&self, _node: Node) -> bool {
+        false
+    }
+
     /// Its log files.
     fn logs(&self, node: Node) -> Option<LogFiles>;
 
@@ -334,6 +339,11 @@ impl Nodes for NodeProcesses {
 
     fn ignores_libfaketime(&self, node: Node) -> bool {
         self.with(node, |process| Ok(process.ignores_libfaketime()))
+            .unwrap_or_default()
+    }
+
+    fn partly_ignores_libfaketime(&self, node: Node) -> bool {
+        self.with(node, |process| Ok(process.partly_ignores_libfaketime()))
             .unwrap_or_default()
     }
 

@@ -42,13 +42,24 @@ impl NodeProcess {
 
     /// Whether its clock uses libfaketime, and it runs programs of which that library affects none.
     pub(super) fn ignores_libfaketime(&mut self) -> bool {
+        let programs = self.preloaded_programs();
+        !programs.is_empty() && programs.into_iter().all(preload::is_unaffected)
+    }
+
+    /// Whether its clock uses libfaketime, and it runs a program that this library does not affect.
+    pub(super) fn partly_ignores_libfaketime(&mut self) -> bool {
+        self.preloaded_programs().into_iter().any(preload::is_unaffected)
+    }
+
+    /// The processes other than launchers, if its clock uses libfaketime.
+    fn preloaded_programs(&mut self) -> Vec<u32> {
         let is_preloaded = self.clock.as_ref().is_some_and(ClockControl::is_preloaded);
         let Some((first, mut programs)) = self.processes().filter(|_| is_preloaded) else {
-            return false;
+            return Vec::new();
         };
         programs.push(first);
         programs.retain(|pid| !self.is_launcher(first, *pid));
-        !programs.is_empty() && programs.into_iter().all(preload::is_unaffected)
+        programs
     }
 }
 

@@ -336,6 +336,7 @@ impl<'a> Conclusion<'a> {
         all.extend(clocks::drift_limit(test));
         all.extend(crashes::unwatched_limit(&self.recorded.log.state().unwatched));
         all.extend(limits::of_http());
+        all.extend(limits::of_libfaketime(&self.recorded.log.state().effects));
         all.extend(limits::of_memory_faults(&self.recorded.log.state().effects));
         all.extend(disk_errors::idle_limits(&self.recorded.log.state().effects));
         all.extend(disk_errors::restart_limit(&self.recorded.log.state().effects));

@@ -113,6 +113,18 @@ pub(crate) fn of_memory_faults(effects: &[(String, Effects)]) -> Option<Limit> {
     (!has_failed).then(|| Limit::of_run(IDLE_MEMORY_FAULT, detail, Some(advice)))
 }
 
+/// The program that libfaketime affects may be a sidecar, and the other one the server.
+pub(crate) fn of_libfaketime(effects: &[(String, Effects)]) -> Option<Limit> {
+    effects
+        .iter()
+        .any(|(_, it)| !it.partly_skewed_nodes.is_empty())
+        .then(|| {
+            let detail = "clock faults missed the Go or statically linked programs of the nodes";
+            let advice = "remove `libfaketime` from the system file".to_owned();
+            Limit::of_configuration("libfaketime", detail, Some(advice))
+        })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
