@@ -36,6 +36,7 @@ pub(super) struct NoMemory {
     exiting: Vec<(Node, u32, Instant)>,
     /// The evidence of healing. It is collected at once, because the next fault may begin while a process is exiting.
     after: Evidence,
+    has_failed_load: bool,
 }
 
 impl NoMemory {
@@ -48,6 +49,7 @@ impl NoMemory {
             logs: Vec::new(),
             exiting: Vec::new(),
             after: Evidence::default(),
+            has_failed_load: false,
         }
     }
 
@@ -219,6 +221,7 @@ impl Fault for NoMemory {
         self.after = self.observe_healing(arena)?;
         let deadline = Instant::now() + LATE_EXIT;
         for (node, pid) in &self.healed {
+            self.has_failed_load |= arena.nodes.take_failed_load(*node);
             if self.has_logged_failure(*node) {
                 self.exiting.push((*node, *pid, deadline));
             }
@@ -253,6 +256,7 @@ impl Fault for NoMemory {
     fn take_effects(&mut self) -> Effects {
         Effects {
             has_failed_allocation: Some(self.logs.iter().any(|(node, _)| self.has_logged_failure(*node))),
+            has_failed_load: self.has_failed_load,
             ..Effects::default()
         }
     }

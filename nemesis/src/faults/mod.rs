@@ -176,6 +176,8 @@ pub struct Effects {
     pub disk_requests: Option<u64>,
     /// Whether a node logged a failed allocation, if this is a memory fault.
     pub has_failed_allocation: Option<bool>,
+    /// Whether a new process died from SIGSEGV under a memory fault, which was not counted as a crash.
+    pub has_failed_load: bool,
     /// The nodes with a program whose clock libfaketime could not skew.
     pub partly_skewed_nodes: Vec<Node>,
 }

@@ -139,6 +139,8 @@ pub(super) struct Descendants {
     pub(super) suspects: Vec<Exited>,
     /// Whether a memory fault is active.
     pub(super) is_memory_limited: bool,
+    /// Whether a SIGSEGV was attributed to that fault since this was last reset.
+    pub(super) has_failed_to_load: bool,
 }
 
 impl Descendants {
@@ -147,6 +149,7 @@ impl Descendants {
         *self = Self {
             servers: std::mem::take(&mut self.servers),
             servers_elsewhere: std::mem::take(&mut self.servers_elsewhere),
+            has_failed_to_load: self.has_failed_to_load,
             ..Self::default()
         };
     }
@@ -219,6 +222,7 @@ impl Descendants {
             };
             let signal = exited.status.and_then(|status| status.signal());
             if process.may_fail_to_load && !is_fork && signal == Some(libc::SIGSEGV) {
+                self.has_failed_to_load = true;
                 continue;
             }
             if exited.is_crash() {

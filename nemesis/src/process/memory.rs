@@ -224,6 +224,12 @@ impl NodeProcess {
         Ok(())
     }
 
+    /// Whether a new process has died from SIGSEGV under the limit since the last call.
+    pub(super) fn take_failed_load(&mut self) -> bool {
+        let others = self.descendants.as_mut();
+        others.is_some_and(|others| std::mem::take(&mut others.has_failed_to_load))
+    }
+
     /// Restores its previous memory limits, if they were lowered.
     ///
     /// # Errors

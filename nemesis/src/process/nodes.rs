@@ -108,6 +108,11 @@ pub trait Nodes: Sync {
         false
     }
 
+    /// Whether one of its new processes has died from SIGSEGV under a memory fault since the last call.
+    fn take_failed_load(&self, _node: Node) -> bool {
+        false
+    }
+
     /// Its log files.
     fn logs(&self, node: Node) -> Option<LogFiles>;
 
@@ -344,6 +349,11 @@ impl Nodes for NodeProcesses {
 
     fn partly_ignores_libfaketime(&self, node: Node) -> bool {
         self.with(node, |process| Ok(process.partly_ignores_libfaketime()))
+            .unwrap_or_default()
+    }
+
+    fn take_failed_load(&self, node: Node) -> bool {
+        self.with(node, |process| Ok(process.take_failed_load()))
             .unwrap_or_default()
     }
 

@@ -336,6 +336,11 @@ impl<'a> Conclusion<'a> {
         all.extend(clocks::drift_limit(test));
         all.extend(crashes::unwatched_limit(&self.recorded.log.state().unwatched));
         all.extend(limits::of_http());
+        all.extend(limits::of_failed_loads(
+            &self.recorded.log.state().effects,
+            &self.results.faults,
+            &self.recorded.deaths,
+        ));
         all.extend(limits::of_libfaketime(&self.recorded.log.state().effects));
         all.extend(limits::of_memory_faults(&self.recorded.log.state().effects));
         all.extend(disk_errors::idle_limits(&self.recorded.log.state().effects));

@@ -1,9 +1,14 @@
 //! What the configuration of a run keeps out of its test.
 
+use std::os::unix::process::ExitStatusExt as _;
+
+use nix::libc::SIGSEGV;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::faults::Effects;
+use splitbrain_nemesis::process::Death;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Limit;
+use splitbrain_reports::results::FaultRecord;
 
 use super::evidence::IDLE_MEMORY_FAULT;
 use crate::cluster::container;
@@ -113,6 +118,36 @@ pub(crate) fn of_memory_faults(effects: &[(String, Effects)]) -> Option<Limit> {
     (!has_failed).then(|| Limit::of_run(IDLE_MEMORY_FAULT, detail, Some(advice)))
 }
 
+/// Under a memory fault, the kernel kills a process with SIGSEGV if it cannot load a program, which resembles a crash.
+pub(crate) fn of_failed_loads(
+    effects: &[(String, Effects)],
+    faults: &[FaultRecord],
+    deaths: &[Death],
+) -> Vec<Limit> {
+    let excused = effects.iter().any(|(_, it)| it.has_failed_load).then(|| {
+        let detail = "new processes died from SIGSEGV under memory faults, and are assumed to have failed to load a program";
+        let advice = "if the server forks workers, add their crash message to `forbidden-logs`".to_owned();
+        Limit::of_configuration("memory-new-processes", detail, Some(advice))
+    });
+    let is_doubtful = |death: &Death| {
+        let last = faults
+            .iter()
+            .rfind(|it| it.nodes.contains(&death.node.to_string()));
+        let signal = death
+            .status
+            .signal()
+            .or(death.status.code().map(|code| code - 128));
+        signal == Some(SIGSEGV) && last.is_some_and(|it| it.kind == FaultKind::Memory.name())
+    };
+    let reported = deaths.iter().any(is_doubtful).then(|| {
+        let detail =
+            "a program other than a shell also dies from SIGSEGV if it calls `exec` under a memory fault";
+        let advice = "if the node has such a wrapper, replace it with a shell script".to_owned();
+        Limit::of_configuration("memory-exec", detail, Some(advice))
+    });
+    excused.into_iter().chain(reported).collect()
+}
+
 /// The program that libfaketime affects may be a sidecar, and the other one the server.
 pub(crate) fn of_libfaketime(effects: &[(String, Effects)]) -> Option<Limit> {
     effects
@@ -164,5 +199,31 @@ mod tests {
         };
         let runs = [[None, Some(false)], [Some(true), Some(false)], [None, None]];
         assert_eq!(runs.map(is_reported), [true, false, false]);
+    }
+
+    #[test]
+    fn a_segmentation_fault_under_a_memory_fault_is_qualified() {
+        let names = |has_failed_load, kind: FaultKind, wait_status| {
+            let mut effects = Effects::default();
+            effects.has_failed_load = has_failed_load;
+            let fault = FaultRecord {
+                kind: kind.name().to_owned(),
+                nodes: vec!["n1".to_owned()],
+                ..FaultRecord::default()
+            };
+            let death = Death {
+                node: splitbrain_nemesis::node::Node(1),
+                pid: 2,
+                program: None,
+                status: std::process::ExitStatus::from_raw(wait_status),
+                last_lines: Vec::new(),
+                had_no_memory: false,
+            };
+            let limits = of_failed_loads(&[(String::new(), effects)], &[fault], &[death]);
+            Vec::from_iter(limits.into_iter().map(|it| it.name))
+        };
+        assert_eq!(names(false, FaultKind::Memory, SIGSEGV), ["memory-exec"]);
+        assert_eq!(names(true, FaultKind::Memory, 1 << 8), ["memory-new-processes"]);
+        assert!(names(false, FaultKind::Pause, SIGSEGV).is_empty());
     }
 }
