@@ -115,6 +115,9 @@ pub struct StalenessFigures {
     pub k_at_most: Option<u64>,
 }
 
+/// Separates the names of the read modes in a claim that they violate only together.
+pub const JOINT: &str = " + ";
+
 /// One read mode, judged against its claim.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Claim {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use splitbrain_checker::codec::Format;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, HistoryBuilder, VersionScope};
-use splitbrain_reports::results::{ClaimVerdict, Counterexample};
+use splitbrain_reports::results::{ClaimVerdict, Counterexample, JOINT};
 
 use super::recording::{Recording, Turn};
 use super::workbench::Workbench;
@@ -116,7 +116,7 @@ fn first_violation(run: &RunHistory<'_>, workbench: &Workbench, claim: Option<&s
             .iter()
             .map(|mode| modes[*mode].name)
             .collect::<Vec<_>>()
-            .join(" + ");
+            .join(JOINT);
         match checker.check(claim, &group, &JudgeOptions::of_run(Span(CHECK_TIME_LIMIT))) {
             Ok(finding) => match finding.verdict {
                 ClaimVerdict::Valid => {}

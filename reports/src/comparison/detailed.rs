@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::results::{Comparison, Row, Setting};
 use super::scenarios::Scenario;
 use crate::assessment::Assessment;
-use crate::results::RunVerdict;
+use crate::results::{JOINT, RunVerdict};
 
 /// All of `comparison.json`. It is one object, in which each row includes its [`RowDetails`].
 #[derive(Clone, Debug, PartialEq)]
@@ -94,7 +94,7 @@ impl DetailedComparison {
                 // A joint claim names several read modes.
                 let is_subject = |row: &Row| {
                     row.contestant == *system
-                        && finding.subject.split(" + ").any(|mode| mode == row.read_mode)
+                        && finding.subject.split(JOINT).any(|mode| mode == row.read_mode)
                 };
                 let has_row = self.settings.iter().flat_map(|it| &it.rows).any(is_subject);
                 if finding.verdict() == RunVerdict::Violation && !has_row {

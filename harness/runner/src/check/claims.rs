@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use splitbrain_checker::history::{Action, History, Op, Outcome};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs, StalenessFigures};
+use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, JOINT, LatencyMs, StalenessFigures};
 
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::{JudgeOptions, RunHistory};
@@ -160,7 +160,7 @@ fn report(
         read_mode: selected()
             .map(|mode| mode.name.as_str())
             .collect::<Vec<_>>()
-            .join(" + "),
+            .join(JOINT),
         claim_overridden: selected().any(|mode| mode.claim_overridden),
         verdict: finding.verdict,
         anomaly: finding.anomaly,

@@ -5,7 +5,7 @@ use splitbrain_checker::history::Action;
 use splitbrain_checker::versions::Writes;
 use splitbrain_reports::assessment::{Gap, Limit, MissedWrites};
 use splitbrain_reports::results::{
-    Claim, ClaimVerdict, EndedNode, NemesisEvent, RunResults, RunVerdict, SystemError,
+    Claim, ClaimVerdict, EndedNode, JOINT, NemesisEvent, RunResults, RunVerdict, SystemError,
 };
 use splitbrain_systems::System;
 
@@ -257,7 +257,7 @@ impl<'a> Conclusion<'a> {
                     .map(|op| register_operation(op.action).to_owned());
                 let modes = [&linearizable[..], &[claim.read_mode.as_str()]]
                     .concat()
-                    .join(" + ");
+                    .join(JOINT);
                 finding.missed_writes =
                     findings::missed_writes(history, &modes).filter(|_| self.test.ops().is_none());
                 if finding.missed_writes == Some(MissedWrites::Survived)

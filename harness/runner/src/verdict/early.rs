@@ -18,7 +18,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::ongoing::Ongoing;
 use splitbrain_clock::real;
 use splitbrain_reports::assessment::{Finding, FindingKind};
-use splitbrain_reports::results::{Claim, ClaimVerdict};
+use splitbrain_reports::results::{Claim, ClaimVerdict, JOINT};
 use tokio::sync::watch;
 
 use crate::check::claim_checker::{ClaimChecker, Context};
@@ -201,7 +201,7 @@ fn first_violation(test: &Test, checker: &dyn ClaimChecker) -> Option<String> {
                 .unwrap_or(&modes)
                 .iter()
                 .map(|mode| test.read_modes[*mode].name.as_str());
-            return Some(output::breaks(&names.collect::<Vec<_>>().join(" + "), claim));
+            return Some(output::breaks(&names.collect::<Vec<_>>().join(JOINT), claim));
         }
     }
     let (claim, _) = checker.invariant_violation(&test.system)?;

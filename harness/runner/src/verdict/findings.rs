@@ -4,7 +4,7 @@ use splitbrain_checker::history::{History, Op};
 use splitbrain_checker::lost_writes::missed;
 
 use splitbrain_reports::assessment::{Finding, FindingKind, Gap, MissedWrites};
-use splitbrain_reports::results::{Claim, ClaimVerdict};
+use splitbrain_reports::results::{Claim, ClaimVerdict, JOINT};
 
 use super::decision::INTERRUPTED;
 use crate::check::invariants::{AVAILABILITY, RECOVERY};
@@ -50,7 +50,7 @@ pub(crate) fn gaps(claims: &[Claim], others: Vec<Gap>, is_interrupted: bool) -> 
 
 /// What became of the writes that the reads of these read modes missed, if the history shows that.
 pub(crate) fn missed_writes(history: &History, read_modes: &str) -> Option<MissedWrites> {
-    let names: Vec<&str> = read_modes.split(" + ").collect();
+    let names: Vec<&str> = read_modes.split(JOINT).collect();
     let modes: Vec<bool> = history
         .read_modes
         .iter()

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_reports::assessment::{Finding, FindingKind, MissedWrites};
-use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict, SystemError};
+use splitbrain_reports::results::{ClaimVerdict, JOINT, RunResults, RunVerdict, SystemError};
 
 use crate::blame::{is_of_cluster, is_of_updates};
 
@@ -245,7 +245,7 @@ impl Symptom {
         };
         let holds = |subject: &str, rule: &String| {
             subject
-                .split(" + ")
+                .split(JOINT)
                 .all(|mode| valid().any(|it| it.read_mode == mode && it.claim == *rule))
         };
 

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, JOINT, RunVerdict};
 
 use super::night::Night;
 use super::plan::Unit;
@@ -193,7 +193,7 @@ fn could_show(unit: &Unit, record: &Record, signature: &Signature) -> bool {
         || match signature.is_of_updates() || signature.is_of_cluster() || signature.is_system_error() {
             _ if search::is_of_all(unit) => record.verdict == RunVerdict::Pass,
             true => decided.clone().next().is_some(),
-            false => signature.read_mode.split(" + ").all(is_decided),
+            false => signature.read_mode.split(JOINT).all(is_decided),
         };
     record.signatures.contains(signature) || was_tested()
 }

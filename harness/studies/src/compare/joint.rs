@@ -1,11 +1,9 @@
 //! Claims that several read modes violate only together. They have no row of their own, so they count against each of the modes.
 
-use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, RunResults};
-
-const SEPARATOR: &str = " + ";
+use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, JOINT, RunResults};
 
 fn includes(names: &str, read_mode: &str) -> bool {
-    names.split(SEPARATOR).any(|name| name == read_mode)
+    names.split(JOINT).any(|name| name == read_mode)
 }
 
 /// The claim `own` as violated, if its read mode violates it only together with others. Its figures remain those of the mode.
@@ -13,7 +11,7 @@ pub(super) fn violation(own: &Claim, claims: &[Claim]) -> Option<Claim> {
     let joint = claims.iter().find(|it| {
         own.verdict != ClaimVerdict::Invalid
             && it.verdict == ClaimVerdict::Invalid
-            && it.read_mode.contains(SEPARATOR)
+            && it.read_mode.contains(JOINT)
             && includes(&it.read_mode, &own.read_mode)
     })?;
     Some(Claim {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Gap;
-use splitbrain_reports::results::{ClaimVerdict, RunResults};
+use splitbrain_reports::results::{ClaimVerdict, JOINT, RunResults};
 
 use super::field::Field;
 use super::record::UNFINISHED;
@@ -92,7 +92,7 @@ impl Untested {
             .claims
             .iter()
             .filter(|it| it.verdict != ClaimVerdict::Unknown);
-        let decided = BTreeSet::from_iter(decided.flat_map(|it| it.read_mode.split(" + ")));
+        let decided = BTreeSet::from_iter(decided.flat_map(|it| it.read_mode.split(JOINT)));
         self.read_modes.retain(|mode| !decided.contains(mode));
         let off_disk = results
             .evidence

@@ -1,5 +1,6 @@
 //! In what order a run is made smaller: what makes later runs shorter comes first.
 
+use splitbrain_reports::results::JOINT;
 use splitbrain_systems::{System, SystemSpec};
 
 use super::ddmin::ddmin;
@@ -153,7 +154,7 @@ impl Trials {
         let target = self.bug.shown_in(&self.best.results);
         let is_of_mode = |name: &&str| modes.iter().any(|mode| mode.name == **name);
         let shown_by = target.map_or_else(String::new, |target| target.read_mode);
-        let mut names: Vec<&str> = shown_by.split(" + ").filter(is_of_mode).collect();
+        let mut names: Vec<&str> = shown_by.split(JOINT).filter(is_of_mode).collect();
         if names.is_empty() {
             // The cluster as a whole is at fault: any read mode will do.
             names.extend(first.as_deref());

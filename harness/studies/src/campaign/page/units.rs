@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 use splitbrain_reports::campaign::{self as shown, Kept, State};
-use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, JOINT, RunVerdict};
 
 use crate::campaign::night::Night;
 use crate::campaign::plan::Unit;
@@ -129,7 +129,7 @@ fn mode_state(mode: &str, record: Option<&Record>) -> State {
         return State::NotRun;
     };
     let broken = |claim: &&crate::campaign::record::Judged| claim.verdict == ClaimVerdict::Invalid;
-    let names = |joint: &str| joint.split(" + ").any(|name| name == mode);
+    let names = |joint: &str| joint.split(JOINT).any(|name| name == mode);
     let is_broken = record
         .claims
         .iter()
