@@ -161,8 +161,9 @@ pub fn fatal_message(lines: &[String]) -> Option<String> {
     })
 }
 
-/// Many servers color their logs even in a file.
-fn without_colors(line: &str) -> String {
+/// A line without its color codes. Many servers color their logs even in a file.
+#[must_use]
+pub fn without_colors(line: &str) -> String {
     let mut parts = line.split("\x1b[");
     let mut text = parts.next().unwrap_or_default().to_owned();
     for part in parts {

@@ -39,7 +39,7 @@ pub use clock::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading};
 pub use death::Death;
 pub use descendants::Exited;
 pub(crate) use log_mark::{LogMark, matches_log};
-pub use log_tail::{fatal_message, last_lines, reason_for_exit};
+pub use log_tail::{fatal_message, last_lines, reason_for_exit, without_colors};
 pub(crate) use memory::LATE_EXIT;
 pub use memory::Memory;
 pub use nodes::{NodeProcesses, Nodes};

@@ -16,8 +16,6 @@ const PLACEHOLDER: &str = "N";
 /// The characters that can precede and follow a path.
 const PATH_DELIMITERS: &str = " \"'`()[]{}<>=,;:";
 
-/// A color code ends with a letter, and would form a number with the word after it.
-static COLOR: LazyLock<Regex> = LazyLock::new(|| regex(r"\x1b\[[0-9;]*m"));
 /// A group of a UUID may have no digit, and would then count as a word.
 static UUID: LazyLock<Regex> =
     LazyLock::new(|| regex("[0-9a-fA-F]{8}(?:-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}"));
@@ -32,7 +30,8 @@ fn regex(pattern: &str) -> Regex {
 pub(crate) fn normalized(message: &str) -> String {
     // A secret would no longer be recognized afterward.
     let text = splitbrain_drivers::secrets::redact(message);
-    let text = COLOR.replace_all(&text, "");
+    // A color code ends with a letter, and would form a number with the word after it.
+    let text = splitbrain_nemesis::process::without_colors(&text);
     let text = without_numbers(&UUID.replace_all(&text, "0"));
     let text = Vec::from_iter(text.split_whitespace()).join(" ");
     let text = text.replace("[ ", "[").replace(" ]", "]");
