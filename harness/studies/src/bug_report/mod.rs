@@ -2,10 +2,12 @@
 //!
 //! Everything that comes from a node, a history or a user's file is escaped, so that it renders as text.
 
+mod reproduction;
+
 use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_nemesis::schedule::FaultKind;
@@ -14,7 +16,6 @@ use splitbrain_reports::event_log::{Cause, Entry};
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, FaultRecord, RunResults, RunVerdict};
 use splitbrain_runner::history::read_nemesis;
 use splitbrain_runner::logs;
-use splitbrain_systems::SystemSpec;
 
 use crate::executor::parse_json;
 use crate::failure::{Failure, Result};
@@ -22,24 +23,18 @@ use crate::output::{self, markdown_block, markdown_code, markdown_text};
 use crate::report::cause;
 use crate::report::redraw::{read_results, redraw};
 use crate::repro::Attempt;
-use crate::rerun;
-use crate::schedule_file;
 use crate::store::RunFolder;
 use crate::system_files::{self, StoredFile};
 use crate::test_file::Test;
 use crate::workload::ops::OWN_RULE;
+use reproduction::{files, has_own_file, portable_upgrade, steps, without_directory};
 
 const NS_PER_S: f64 = 1e9;
 /// Faults that ended at most this long before the counterexample may be related to it.
 const BEFORE_NS: u64 = 5_000_000_000;
-/// The size limit of the system file and of the schedule in a report, in bytes.
-const TOML_MAX: usize = 64 * 1024;
 /// How much of the event log a report quotes.
 const LOG_LINES_MAX: usize = 60;
 const LOG_LINE_CHARS_MAX: usize = 400;
-/// Their names in a report.
-const SYSTEM_FILE: &str = "system.toml";
-const SCHEDULE_FILE: &str = "schedule.toml";
 
 /// What a report contains besides the configuration and the results.
 struct Extras {
@@ -59,37 +54,37 @@ struct Extras {
 ///
 /// # Errors
 /// If the run has no violation, or its files cannot be read or written.
-pub fn write(folder: &RunFolder) -> Result<PathBuf> {
-    let (test, results) = (Test::read(&folder.test_json())?, read_results(folder)?);
-    let broken = || (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
+pub fn write(directory: &RunFolder) -> Result<PathBuf> {
+    let (test, results) = (Test::read(&directory.test_json())?, read_results(directory)?);
+    let violated = || (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
     let mode = results.counterexample.as_ref().map(|example| &example.read_mode);
-    let claim = broken().find(|claim| Some(&claim.read_mode) == mode);
-    let claim = claim.or_else(|| broken().next());
+    let claim = violated().find(|claim| Some(&claim.read_mode) == mode);
+    let claim = claim.or_else(|| violated().next());
     if claim.is_none() && results.assessment.confirmed().next().is_none() {
         return Err(Failure::Input(format!(
             "{} has no violation and no crash, so there is nothing to report",
-            folder.path().display()
+            directory.path().display()
         )));
     }
-    let stored = system_files::stored(folder);
+    let stored = system_files::stored(directory);
     // Earlier releases stored no explanation.
-    if !folder.cause().exists()
-        && let Err(failure) = redraw(folder)
+    if !directory.cause().exists()
+        && let Err(failure) = redraw(directory)
     {
         output::note(&format!("note: the report has no sequence of events: {failure}"));
     }
-    let cause = cause::stored(folder);
+    let cause = cause::stored(directory);
     let extras = Extras {
-        log: log_before(folder, &results, cause.anomaly_ns),
+        log: log_before(directory, &results, cause.anomaly_ns),
         cause,
-        attempts: Attempt::all(folder, &results),
-        shrinking: fs::read(folder.path().join("shrunk.json"))
+        attempts: Attempt::all(directory, &results),
+        shrinking: fs::read(directory.path().join("shrunk.json"))
             .ok()
             .and_then(|text| shrinking(&parse_json(&text)?)),
         are_original: stored.is_some(),
         files: stored.unwrap_or_else(|| system_files::collect(&test)),
     };
-    let path = folder.path().join("bug-report.md");
+    let path = directory.path().join("bug-report.md");
     RunFolder::write(&path, report(&test, &results, claim, &extras).as_bytes())?;
     if has_own_file(&test) {
         output::note(
@@ -99,14 +94,9 @@ pub fn write(folder: &RunFolder) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Whether the system is the user's own. Every Splitbrain has the files of the catalog.
-fn has_own_file(test: &Test) -> bool {
-    test.spec().and_then(SystemSpec::path).is_some()
-}
-
-fn log_before(folder: &RunFolder, results: &RunResults, anomaly_ns: Option<u64>) -> Vec<Entry> {
-    let nemesis = read_nemesis(&folder.nemesis()).unwrap_or_default();
-    let entries = logs::timeline(folder, Some(results), &nemesis, std::iter::empty());
+fn log_before(directory: &RunFolder, results: &RunResults, anomaly_ns: Option<u64>) -> Vec<Entry> {
+    let nemesis = read_nemesis(&directory.nemesis()).unwrap_or_default();
+    let entries = logs::timeline(directory, Some(results), &nemesis, std::iter::empty());
     let mut last = VecDeque::new();
     for mut entry in entries.take_while(|entry| anomaly_ns.is_some_and(|at| entry.time <= at)) {
         entry.text = format!("{}: {:.LOG_LINE_CHARS_MAX$}", entry.source, entry.text);
@@ -155,7 +145,7 @@ fn report(test: &Test, results: &RunResults, claim: Option<&Claim>, extras: &Ext
             "No node logs a line that the test forbids ({}).",
             markdown_text(&claim.read_mode)
         ),
-        false => promised(test, claim),
+        false => expected_behavior(test, claim),
     });
     section(
         "Expected behavior",
@@ -163,10 +153,10 @@ fn report(test: &Test, results: &RunResults, claim: Option<&Claim>, extras: &Ext
             .as_deref()
             .unwrap_or("No node crashes or sends a corrupt response."),
     );
-    let answered = example.map(Counterexample::who_answered).unwrap_or_default();
+    let responders = example.map(Counterexample::who_answered).unwrap_or_default();
     section(
         "Observed behavior",
-        &markdown_text(&format!("{reason}. {answered}")),
+        &markdown_text(&format!("{reason}. {responders}")),
     );
     if let Some(example) = example {
         section("Counterexample", &ops(example));
@@ -206,10 +196,10 @@ fn report(test: &Test, results: &RunResults, claim: Option<&Claim>, extras: &Ext
             section(heading, &format!("{about}\n\n{block}"));
         }
     }
-    section("Environment", &setting(test, results));
-    section("Reproducibility", &how_often(extras));
-    section("Steps to reproduce", &again(test));
-    let files = files(test, extras);
+    section("Environment", &environment(test, results));
+    section("Reproducibility", &reproducibility(extras));
+    section("Steps to reproduce", &steps(test));
+    let files = files(test, &extras.files, extras.are_original);
     if !files.is_empty() {
         section("Files", &files);
     }
@@ -220,7 +210,7 @@ fn first_sentence(reason: &str) -> &str {
     reason.split("; ").next().unwrap_or(reason)
 }
 
-fn promised(test: &Test, claim: &Claim) -> String {
+fn expected_behavior(test: &Test, claim: &Claim) -> String {
     if let Some(rule) = test
         .ops()
         .and_then(|ops| ops.model.rule())
@@ -313,7 +303,7 @@ fn faults(faults: &[FaultRecord], example: Option<&Counterexample>) -> String {
     text
 }
 
-fn setting(test: &Test, results: &RunResults) -> String {
+fn environment(test: &Test, results: &RunResults) -> String {
     let system = test.system().ok();
     let version = match (&results.system_version, test.spec()) {
         (Some(version), _) => markdown_text(version),
@@ -368,7 +358,7 @@ fn setting(test: &Test, results: &RunResults) -> String {
     text
 }
 
-fn how_often(extras: &Extras) -> String {
+fn reproducibility(extras: &Extras) -> String {
     let mut text = extras.shrinking.clone().unwrap_or_default();
     let attempts = || extras.attempts.iter();
     let with = |verdict| attempts().filter(|attempt| attempt.verdict == verdict).count();
@@ -400,108 +390,6 @@ fn how_often(extras: &Extras) -> String {
     }
 }
 
-/// The command that reproduces the run, without the store and the directories of this machine.
-fn again(test: &Test) -> String {
-    let mut files = Vec::new();
-    let arguments = rerun::arguments(test, test.has_all_read_modes).into_iter();
-    let arguments: Vec<(&str, String)> = arguments
-        .filter(|(flag, _)| *flag != "store")
-        .map(|(flag, value)| match flag {
-            "system" if has_own_file(test) => (flag, SYSTEM_FILE.to_owned()),
-            "schedule" => (flag, SCHEDULE_FILE.to_owned()),
-            "upgrade-to" => (flag, portable_upgrade(&value, &mut files)),
-            _ => (flag, without_directory(&value, &mut files)),
-        })
-        .collect();
-    let attached = match files.is_empty() {
-        true => String::new(),
-        false => format!(" Ask the reporter for {}.", files.join(", ")),
-    };
-    format!(
-        "Run this command with Splitbrain {}. It needs one Linux machine, and for disk faults access to /dev/fuse.\n\n{}\n\nIt starts the \
-         nodes, repeats the load and the faults, and writes an HTML report with a timeline of the operations. The seed \
-         determines the requests and the fault schedule but not the timing of processes, so it may take several runs.{attached}",
-        test.splitbrain,
-        markdown_block("sh", &rerun::line("run", &arguments))
-    )
-}
-
-/// The value of `--upgrade-to` without the directories of this machine. A second system file is added to `files`. It gets
-/// its own directory, because it and its scripts may have the same names as those of the first.
-fn portable_upgrade(target: &str, files: &mut Vec<String>) -> String {
-    let Some(name) = Path::new(target).file_name().filter(|_| target.starts_with('/')) else {
-        return without_directory(target, files);
-    };
-    let path = format!("upgrade/{}", name.to_string_lossy());
-    files.push(format!(
-        "the second system file, {}, with its scripts",
-        markdown_code(&path)
-    ));
-    path
-}
-
-/// Replaces a path in a flag's value with its file name, `binary=etcd` for `binary=/home/me/etcd`, and adds it to `files`.
-fn without_directory(value: &str, files: &mut Vec<String>) -> String {
-    let (setting, path) = match value.split_once('=') {
-        Some((name, path)) => (format!("{name}="), path),
-        None => (String::new(), value),
-    };
-    let name = Path::new(path).file_name().filter(|_| path.contains('/'));
-    // `raft/commit-older-term` is not a path.
-    match name.filter(|_| Path::new(path).exists() || path.starts_with('/')) {
-        Some(name) => {
-            let name = name.to_string_lossy();
-            files.push(markdown_code(&name));
-            setting + &name
-        }
-        None => value.to_owned(),
-    }
-}
-
-/// The files that the command needs: the system file, the files that it names, and the schedule.
-fn files(test: &Test, extras: &Extras) -> String {
-    let toml = |name: &str, text: String| StoredFile {
-        path: name.into(),
-        bytes: text.len() as u64,
-        text: Some(text).filter(|text| text.len() <= TOML_MAX && !system_files::has_private_key(text)),
-    };
-    let system = test
-        .spec()
-        .filter(|_| has_own_file(test))
-        .cloned()
-        .map(|mut own| {
-            (own.folder, own.file) = (PathBuf::new(), PathBuf::new());
-            toml(SYSTEM_FILE, own.to_toml())
-        });
-    let schedule = (test.schedule_file.as_ref()).map(|_| {
-        toml(
-            SCHEDULE_FILE,
-            schedule_file::to_toml(&test.schedule, &[], test.first_node()),
-        )
-    });
-    let mut text = String::new();
-    if !extras.are_original && !extras.files.is_empty() {
-        text += "The scripts were read when this report was written and may have changed since the run.\n\n";
-    }
-    for file in system.iter().chain(&extras.files).chain(&schedule) {
-        let extension = file.path.extension().and_then(|extension| extension.to_str());
-        let language = extension.filter(|extension| extension.chars().all(char::is_alphanumeric));
-        let body = match &file.text {
-            Some(content) => markdown_block(language.unwrap_or("text"), content),
-            None => format!(
-                "Not included: the file is binary, is too large or contains a private key ({} bytes).",
-                file.bytes
-            ),
-        };
-        let _ = write!(
-            text,
-            "### {}\n\n{body}\n\n",
-            markdown_code(&file.path.to_string_lossy())
-        );
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use splitbrain_reports::results::{CounterexampleOp, LatencyMs, StalenessFigures};
@@ -526,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn it_tells_all_that_somebody_needs_who_has_only_this() {
+    fn a_report_is_self_contained() {
         let line =
             "splitbrain run --nodes 3 --seed 5 --store /home/me/secret --option binary=/bin/sh --system etcd";
         let test = configure(TestOptions::from_command(line).unwrap()).unwrap();
@@ -634,7 +522,7 @@ mod tests {
     fn the_system_file_of_an_upgrade_is_requested() {
         let mut test = configure(TestOptions::from_command("splitbrain run --seed 5").unwrap()).unwrap();
         test.upgrade_to = Some("/home/me/next/system.toml".to_owned());
-        let text = again(&test) + &setting(&test, &RunResults::default());
+        let text = steps(&test) + &environment(&test, &RunResults::default());
         for part in [
             "--upgrade-to upgrade/system.toml",
             "second system file",
@@ -642,26 +530,5 @@ mod tests {
         ] {
             assert!(text.contains(part) && !text.contains("/home/me"), "{text}");
         }
-    }
-
-    #[test]
-    fn a_system_file_with_a_private_key_is_not_quoted() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("system.toml");
-        let system =
-            "name = 'mine'\ncommand = ['sh', '-----BEGIN PRIVATE KEY-----']\nread-mode = [{ name = 'any' }]";
-        fs::write(&path, system).unwrap();
-        let line = format!("splitbrain run --system {}", path.display());
-        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
-        let extras = Extras {
-            log: Vec::new(),
-            cause: Cause::default(),
-            attempts: Vec::new(),
-            shrinking: None,
-            are_original: true,
-            files: Vec::new(),
-        };
-        let text = files(&test, &extras);
-        assert!(text.contains("Not included") && !text.contains("BEGIN"), "{text}");
     }
 }

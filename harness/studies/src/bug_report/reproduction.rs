@@ -1,0 +1,145 @@
+//! The command and the files that reproduce a run on another machine.
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use splitbrain_systems::SystemSpec;
+
+use crate::output::{markdown_block, markdown_code};
+use crate::system_files::{self, StoredFile};
+use crate::test_file::Test;
+use crate::{rerun, schedule_file};
+
+/// The size limit of the system file and of the schedule in a report, in bytes.
+const TOML_MAX: usize = 64 * 1024;
+/// Their names in a report.
+const SYSTEM_FILE: &str = "system.toml";
+const SCHEDULE_FILE: &str = "schedule.toml";
+
+/// Whether the system is the user's own. Every Splitbrain has the files of the catalog.
+pub(super) fn has_own_file(test: &Test) -> bool {
+    test.spec().and_then(SystemSpec::path).is_some()
+}
+
+/// The command that reproduces the run, without the store and the directories of this machine.
+pub(super) fn steps(test: &Test) -> String {
+    let mut files = Vec::new();
+    let arguments = rerun::arguments(test, test.has_all_read_modes).into_iter();
+    let arguments: Vec<(&str, String)> = arguments
+        .filter(|(flag, _)| *flag != "store")
+        .map(|(flag, value)| match flag {
+            "system" if has_own_file(test) => (flag, SYSTEM_FILE.to_owned()),
+            "schedule" => (flag, SCHEDULE_FILE.to_owned()),
+            "upgrade-to" => (flag, portable_upgrade(&value, &mut files)),
+            _ => (flag, without_directory(&value, &mut files)),
+        })
+        .collect();
+    let attached = match files.is_empty() {
+        true => String::new(),
+        false => format!(" Ask the reporter for {}.", files.join(", ")),
+    };
+    format!(
+        "Run this command with Splitbrain {}. It needs one Linux machine, and for disk faults access to /dev/fuse.\n\n{}\n\nIt starts the \
+         nodes, repeats the load and the faults, and writes an HTML report with a timeline of the operations. The seed \
+         determines the requests and the fault schedule but not the timing of processes, so it may take several runs.{attached}",
+        test.splitbrain,
+        markdown_block("sh", &rerun::line("run", &arguments))
+    )
+}
+
+/// The value of `--upgrade-to` without the directories of this machine. A second system file is added to `files`. It gets
+/// its own directory, because it and its scripts may have the same names as those of the first.
+pub(super) fn portable_upgrade(target: &str, files: &mut Vec<String>) -> String {
+    let Some(name) = Path::new(target).file_name().filter(|_| target.starts_with('/')) else {
+        return without_directory(target, files);
+    };
+    let path = format!("upgrade/{}", name.to_string_lossy());
+    files.push(format!(
+        "the second system file, {}, with its scripts",
+        markdown_code(&path)
+    ));
+    path
+}
+
+/// Replaces a path in a flag's value with its file name, `binary=etcd` for `binary=/home/me/etcd`, and adds it to `files`.
+pub(super) fn without_directory(value: &str, files: &mut Vec<String>) -> String {
+    let (setting, path) = match value.split_once('=') {
+        Some((name, path)) => (format!("{name}="), path),
+        None => (String::new(), value),
+    };
+    let name = Path::new(path).file_name().filter(|_| path.contains('/'));
+    // `raft/commit-older-term` is not a path.
+    match name.filter(|_| Path::new(path).exists() || path.starts_with('/')) {
+        Some(name) => {
+            let name = name.to_string_lossy();
+            files.push(markdown_code(&name));
+            setting + &name
+        }
+        None => value.to_owned(),
+    }
+}
+
+/// The files that the command needs: the system file, the files that it names, and the schedule.
+/// The `scripts` are original if they were copied when the run started.
+pub(super) fn files(test: &Test, scripts: &[StoredFile], are_original: bool) -> String {
+    let toml = |name: &str, text: String| StoredFile {
+        path: name.into(),
+        bytes: text.len() as u64,
+        text: Some(text).filter(|text| text.len() <= TOML_MAX && !system_files::has_private_key(text)),
+    };
+    let system = test
+        .spec()
+        .filter(|_| has_own_file(test))
+        .cloned()
+        .map(|mut own| {
+            (own.folder, own.file) = (PathBuf::new(), PathBuf::new());
+            toml(SYSTEM_FILE, own.to_toml())
+        });
+    let schedule = (test.schedule_file.as_ref()).map(|_| {
+        toml(
+            SCHEDULE_FILE,
+            schedule_file::to_toml(&test.schedule, &[], test.first_node()),
+        )
+    });
+    let mut text = String::new();
+    if !are_original && !scripts.is_empty() {
+        text += "The scripts were read when this report was written and may have changed since the run.\n\n";
+    }
+    for file in system.iter().chain(scripts).chain(&schedule) {
+        let extension = file.path.extension().and_then(|extension| extension.to_str());
+        let language = extension.filter(|extension| extension.chars().all(char::is_alphanumeric));
+        let body = match &file.text {
+            Some(content) => markdown_block(language.unwrap_or("text"), content),
+            None => format!(
+                "Not included: the file is binary, is too large or contains a private key ({} bytes).",
+                file.bytes
+            ),
+        };
+        let _ = write!(
+            text,
+            "### {}\n\n{body}\n\n",
+            markdown_code(&file.path.to_string_lossy())
+        );
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::configure;
+    use crate::options::TestOptions;
+
+    #[test]
+    fn a_system_file_with_a_private_key_is_not_quoted() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("system.toml");
+        let system =
+            "name = 'mine'\ncommand = ['sh', '-----BEGIN PRIVATE KEY-----']\nread-mode = [{ name = 'any' }]";
+        std::fs::write(&path, system).unwrap();
+        let line = format!("splitbrain run --system {}", path.display());
+        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let text = files(&test, &[], true);
+        assert!(text.contains("Not included") && !text.contains("BEGIN"), "{text}");
+    }
+}
