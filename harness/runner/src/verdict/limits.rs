@@ -21,6 +21,7 @@ pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
     limits.extend(skipped_read_modes(test));
     limits.extend(nodes_without_data(test));
     limits.extend(leader_of_other_data(test));
+    limits.extend(replaced_keys(test));
     if test.has_unread_spare() {
         let detail = "no client reads from the spare node, so its data is unchecked";
         let advice =
@@ -77,6 +78,20 @@ fn leader_of_other_data(test: &Test) -> Option<Limit> {
         );
         let advice = format!("use {scope} in the workload, or add a `status` with `leader` to [client]");
         Limit::of_configuration("leader-scope", detail, Some(advice))
+    })
+}
+
+/// Maelstrom limits the requested writes of a key, so the failed writes of an outage can replace every key.
+fn replaced_keys(test: &Test) -> Option<Limit> {
+    let has_transactions = test.maelstrom().is_some() && test.workload().ok()?.maelstrom?.starts_with("txn-");
+    (has_transactions && !test.schedule.events.is_empty()).then(|| {
+        let detail =
+            "failed writes also replace keys, so a commit that was lost in an outage may never be read";
+        Limit::of_configuration(
+            "replaced-keys",
+            detail,
+            Some("raise --max-writes-per-key".to_owned()),
+        )
     })
 }
 
