@@ -22,6 +22,15 @@ pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
     limits.extend(nodes_without_data(test));
     limits.extend(leader_of_other_data(test));
     limits.extend(replaced_keys(test));
+    if test
+        .schedule
+        .events
+        .iter()
+        .any(|it| it.variant.corrupts_minority())
+    {
+        let detail = "a node that read a corrupted file may exit, restart or stop serving without a finding";
+        limits.push(Limit::of_configuration("corrupted-nodes", detail, None));
+    }
     if test.has_unread_spare() {
         let detail = "no client reads from the spare node, so its data is unchecked";
         let advice =
@@ -240,5 +249,15 @@ mod tests {
         assert_eq!(names(false, FaultKind::Memory, SIGSEGV), ["memory-exec"]);
         assert_eq!(names(true, FaultKind::Memory, 1 << 8), ["memory-new-processes"]);
         assert!(names(false, FaultKind::Pause, SIGSEGV).is_empty());
+    }
+
+    #[test]
+    fn corruption_on_a_minority_excuses_its_nodes() {
+        let is_reported = |nemesis: &str| {
+            let line = format!("splitbrain run --system etcd --nemesis {nemesis}");
+            let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+            of_test(&test).iter().any(|it| it.name == "corrupted-nodes")
+        };
+        assert!(is_reported("corrupt-file:minority-bit-flip") && !is_reported("kill"));
     }
 }
