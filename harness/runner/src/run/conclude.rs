@@ -336,6 +336,11 @@ impl<'a> Conclusion<'a> {
         all.extend(clocks::drift_limit(test));
         all.extend(crashes::unwatched_limit(&self.recorded.log.state().unwatched));
         all.extend(limits::of_http());
+        if test.has_own_workload() {
+            all.extend(crate::user_workload::generator::short_secret_limit(
+                &splitbrain_drivers::secrets::known(),
+            ));
+        }
         all.extend(limits::of_failed_loads(
             &self.recorded.log.state().effects,
             &self.results.faults,

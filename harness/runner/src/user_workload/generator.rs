@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use splitbrain_drivers::secrets::{MASK, known};
+use splitbrain_reports::assessment::Limit;
 
 use super::process::{Process, STEP_TIMEOUT};
 use crate::workload::ops::{Effect, Op};
@@ -17,6 +18,15 @@ const NAMES_MAX: usize = 1000;
 
 /// A shorter secret may equal a part of the data, and masking it could change the verdict.
 const SECRET_BYTES_MIN: usize = 16;
+
+/// The limit of a workload program that could return a secret that is not masked.
+pub(crate) fn short_secret_limit(secrets: &[String]) -> Option<Limit> {
+    secrets.iter().any(|it| it.len() < SECRET_BYTES_MIN).then(|| {
+        let detail =
+            format!("secrets shorter than {SECRET_BYTES_MIN} bytes are not masked in the workload's results");
+        Limit::of_configuration("short-secret", detail, Some("use longer ones".to_owned()))
+    })
+}
 
 /// A value as the history stores it. A result may quote a server's refusal, and that may quote a secret.
 fn masked(value: Value, secrets: &[String]) -> Value {
@@ -219,6 +229,7 @@ mod tests {
     #[test]
     fn only_a_long_secret_is_masked_in_a_result() {
         let secrets = ["token-of-the-workload", "wk7"].map(str::to_owned);
+        assert!(short_secret_limit(&secrets).is_some() && short_secret_limit(&secrets[..1]).is_none());
         let result = json!({"token-of-the-workload": ["token-of-the-workload is over its quota", "wk7"]});
         assert_eq!(
             masked(result, &secrets),

@@ -4,7 +4,7 @@
 //! of a stored run has no command, so opening a run never executes code from it.
 
 mod explanation;
-mod generator;
+pub(crate) mod generator;
 mod json;
 mod model;
 mod process;
