@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use splitbrain_drivers::Completion;
-use splitbrain_reports::assessment::Finding;
+use splitbrain_reports::assessment::{Finding, Limit};
 use splitbrain_reports::results::CounterexampleOp;
 
 use super::final_reads::is_unanswered;
 use crate::logs::capture::ClientErrors;
+
+/// The limit of a run in which a client's exception may hide a wrong result.
+pub(crate) const CLIENT_EXCEPTION: &str = "client-exception";
 
 /// How many different messages are counted. Later ones are dropped.
 const KINDS_MAX: usize = 200;
@@ -117,14 +120,23 @@ impl Errors {
         }
     }
 
-    /// A note if a Python client failed an assertion. Its author may expect that to fail the run.
-    pub(crate) fn assertion_note(&self) -> Option<String> {
+    /// A limit if a Python client raised an exception that suggests a wrong result. Its author may expect that to fail the run.
+    pub(crate) fn exception_limit(&self) -> Option<Limit> {
+        const SUSPICIOUS: [&str; 5] = [
+            "AssertionError",
+            "AttributeError",
+            "TypeError",
+            "KeyError",
+            "IndexError",
+        ];
         let kinds = self.kinds.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut examples = kinds.values().map(|(_, example)| example);
-        let example = examples.find(|example| example.starts_with("AssertionError"))?;
-        Some(format!(
-            "the client raised `{example}`, which is not a violation; to have a result checked, return it"
-        ))
+        let examples = || kinds.values().map(|(_, example)| example);
+        let example = SUSPICIOUS
+            .iter()
+            .find_map(|name| examples().find(|it| it.starts_with(name)))?;
+        let detail = format!("the client raised `{example}`, which is not a violation");
+        let advice = "to have a result checked, return it".to_owned();
+        Some(Limit::of_run(CLIENT_EXCEPTION, detail, Some(advice)))
     }
 
     /// Log lines for the most frequent messages.
@@ -142,12 +154,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_failed_assertion_is_noted() {
+    fn only_an_exception_that_suggests_a_wrong_result_is_a_limit() {
         let errors = Errors::default();
         errors.count("OSError: timed out");
-        assert_eq!(errors.assertion_note(), None);
+        assert_eq!(errors.exception_limit(), None);
+        errors.count("KeyError: 'balance'");
+        assert!(errors.exception_limit().unwrap().detail.contains("balance"));
         errors.count("AssertionError: overdrawn");
-        assert!(errors.assertion_note().unwrap().contains("overdrawn"));
+        assert!(errors.exception_limit().unwrap().detail.contains("overdrawn"));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use splitbrain_nemesis::membership::FixedMembers;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::assessment::Finding;
+use splitbrain_reports::assessment::{Finding, Limit};
 use splitbrain_reports::read_cost::ReadCost;
 use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
@@ -113,6 +113,7 @@ pub(super) struct Aftermath {
     /// The test as it was adapted to the system's failover time, and notes about that.
     pub(super) adapted: Option<Test>,
     pub(super) notes: Vec<String>,
+    pub(super) client_exception: Option<Limit>,
     /// The failovers, if the system has a leader and the load began.
     pub(super) failovers: Option<Vec<Change>>,
     /// Whether the cluster recovered in the end; none if that was not awaited.
@@ -196,7 +197,7 @@ fn report_errors(load: &Load, after: &mut Aftermath) -> Result<()> {
     for line in load.errors.lines() {
         tracing::warn!("{line}");
     }
-    after.notes.extend(load.errors.assertion_note());
+    after.client_exception = load.errors.exception_limit();
     after.corrupt_response = load.errors.corrupt_response.get().cloned();
     after
         .troubles
@@ -227,6 +228,7 @@ impl Stage<'_> {
             symptoms: Vec::new(),
             adapted: None,
             notes: Vec::new(),
+            client_exception: None,
             failovers: None,
             recovery: None,
             unserved: None,

@@ -12,7 +12,7 @@ use crate::executor::stalls::{has_worked, is_stalled};
 use crate::exit::Exit;
 use crate::output;
 use crate::verdict::evidence::{
-    DATA_ELSEWHERE, IDLE_MEMORY_FAULT, LATE_EXIT, RECOVERED, SERVED_AT_THE_END, TARGETS_RUNNING,
+    IDLE_MEMORY_FAULT, LASTING_LIMITS, LATE_EXIT, RECOVERED, SERVED_AT_THE_END, TARGETS_RUNNING,
 };
 
 /// The union of the findings and warnings of all runs, and the gaps that are still open.
@@ -47,9 +47,14 @@ impl Observed {
             finding.mark_unconfirmed("no client had been served, so the system may be misconfigured");
         }
         self.all.absorb(&assessment, directory);
-        if self.all.limits.iter().all(|it| it.name != DATA_ELSEWHERE) {
-            let limit = assessment.limits.iter().find(|it| it.name == DATA_ELSEWHERE);
-            self.all.limits.extend(limit.cloned());
+        for limit in assessment
+            .limits
+            .iter()
+            .filter(|it| LASTING_LIMITS.contains(&it.name.as_str()))
+        {
+            if self.all.limits.iter().all(|it| it.name != limit.name) {
+                self.all.limits.push(limit.clone());
+            }
         }
         let has_memory_fault = results
             .faults
@@ -307,17 +312,19 @@ mod tests {
     }
 
     #[test]
-    fn data_outside_the_disk_is_reported_once() {
+    fn a_lasting_limit_is_reported_once() {
         let mut observed = Observed::default();
         for detail in ["n1 also wrote /a", "n2 also wrote /a"] {
             let mut results = samples::run(&[]);
-            results
-                .assessment
-                .limits
-                .push(Limit::of_run(DATA_ELSEWHERE, detail, None));
+            results.assessment.limits = LASTING_LIMITS
+                .map(|name| Limit::of_run(name, detail, None))
+                .into();
             observed.add(&results, Path::new("run"));
         }
-        assert_eq!(observed.assessment(&Record::default()).limits.len(), 1);
+        assert_eq!(
+            observed.assessment(&Record::default()).limits.len(),
+            LASTING_LIMITS.len()
+        );
     }
 
     #[test]

@@ -19,6 +19,7 @@ use crate::cluster::deployment::Kind;
 pub use crate::compat::results::{note, quiet_ops};
 use crate::config::minority::partial_replicas;
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
+use crate::load::errors::CLIENT_EXCEPTION;
 use crate::units::Span;
 use observed::see_logs;
 pub(crate) use observed::{Observed, condition};
@@ -51,6 +52,9 @@ pub const DATA_ON_DISK: &str = "data-on-disk";
 
 /// The limit of a run in which no allocation is known to have failed under a memory fault.
 pub const IDLE_MEMORY_FAULT: &str = "idle-memory-fault";
+
+/// The limits of single runs that other runs do not make up for. Their details differ from run to run.
+pub const LASTING_LIMITS: [&str; 3] = [DATA_ELSEWHERE, CLIENT_EXCEPTION, super::service::NAME];
 
 /// The condition that faults reached running nodes.
 pub const TARGETS_RUNNING: &str = "targets-running";
