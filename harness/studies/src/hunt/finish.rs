@@ -56,11 +56,9 @@ fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omi
     });
     let late = Some(search.without_turn()).filter(|it| !it.is_empty());
     let late = late.map(|names| format!("The hunt ended before the turn of {}.", names.join(", ")));
-    let followers = search.routes_requests().then(|| {
-        "The driver routes its requests, so a follower that was out of service only between two episodes was not detected.".to_owned()
-    });
+
     strategies
-        .chain(followers)
+        .chain(search.unchecked_followers())
         .chain(late)
         .chain(search.untested())
         .chain(values)

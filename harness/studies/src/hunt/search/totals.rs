@@ -48,10 +48,17 @@ impl Search<'_> {
         all
     }
 
-    /// Whether the acknowledgements of a cluster with followers do not show that those serve.
-    pub(in crate::hunt) fn routes_requests(&self) -> bool {
+    /// A sentence if the acknowledgements of a cluster with followers may not show that those serve.
+    pub(in crate::hunt) fn unchecked_followers(&self) -> Option<String> {
         let properties = self.field.system.properties();
-        properties.has_leader && self.field.sizes[0] > 1 && properties.driver.routes_requests()
+        let cause = match properties.driver.routes_requests() {
+            true => "The driver routes its requests, so",
+            false if self.field.system.is_bundled() => return None,
+            false => "If only the leader acknowledges updates,",
+        };
+        (properties.has_leader && self.field.sizes[0] > 1).then(|| {
+            format!("{cause} a follower that was out of service only between two episodes was not detected.")
+        })
     }
 
     pub(in crate::hunt) fn untested(&self) -> Vec<String> {
