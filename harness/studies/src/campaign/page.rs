@@ -24,6 +24,8 @@ use crate::failure::{Failure, Result};
 use crate::rerun::quoted;
 use units::Places;
 
+const LIMITS_LISTED: usize = 3;
+
 pub use crate::compat::campaign::of_nights;
 
 /// So many shapes of a failure are shown that were known before.
@@ -293,6 +295,13 @@ impl Told<'_> {
         for (night, of_bugs) in nights.iter_mut().zip(&self.report.bug_verdicts) {
             night.verdict = night.verdict.max(*of_bugs);
         }
+        // A campaign of many systems has too many for the top of the page.
+        let limits = match self.report.limits.len() {
+            0..=LIMITS_LISTED => Vec::from_iter(self.report.limits.iter().cloned()),
+            count => vec![format!(
+                "these runs have {count} limits, which the command below lists"
+            )],
+        };
         shown::Campaign {
             name: header.campaign.clone(),
             part: self.part.clone(),
@@ -304,7 +313,7 @@ impl Told<'_> {
                 .unfinished
                 .clone()
                 .unwrap_or_else(|| news::reason(self.report)),
-            doubts: [self.report.doubts(), self.report.notes.clone()].concat(),
+            doubts: [self.report.doubts(), self.report.notes.clone(), limits].concat(),
             command: self.command.clone(),
             nights,
             failures: self.failures(),

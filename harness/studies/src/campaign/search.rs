@@ -153,6 +153,7 @@ pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
         results.interrupted = was_cut_short && (results.interrupted || unit.mutant.is_none());
         // Every finding of a hunt names its run.
         results.assessment.absorb(&assessment, Path::new(""));
+        results.assessment.limits = assessment.limits;
         // A finding hides that the hunt lacks evidence, and one run's gaps are not those of the hunt.
         results.assessment.gaps = Vec::from_iter(record.evidence_gap());
         let errors = record

@@ -67,6 +67,7 @@ fn head(report: &Report) -> String {
         ("Build of", report.build_lines()),
         ("?", report.doubts()),
         ("!", report.notes.clone()),
+        ("!", Vec::from_iter(report.limits.iter().cloned())),
     ];
     for (prefix, lines) in lines {
         text.extend(lines.iter().map(|line| format!("\n- {prefix} {}\n", cell(line))));

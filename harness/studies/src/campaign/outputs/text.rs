@@ -54,7 +54,7 @@ impl Report {
                 output::paragraph(&format!("? {doubt}"), 0, width).trim_end()
             );
         }
-        for note in &self.notes {
+        for note in self.notes.iter().chain(&self.limits) {
             text += &format!(
                 "\n{}",
                 output::paragraph(&format!("! {note}"), 0, width).trim_end()

@@ -47,6 +47,8 @@ pub struct Report {
     pub(super) errors: Vec<String>,
     /// What needs attention in the file of known issues or in the regression tests.
     pub(super) notes: Vec<String>,
+    /// What the runs did not test, each with its system.
+    pub(super) limits: BTreeSet<String>,
 }
 
 /// Which nightly run of a database to report on.
@@ -79,6 +81,7 @@ impl From<Findings> for Report {
             incomplete_units: BTreeSet::new(),
             errors: Vec::new(),
             notes: Vec::new(),
+            limits: BTreeSet::new(),
         }
     }
 }
@@ -252,6 +255,7 @@ impl Report {
 
     fn add_events(&mut self, events: &[Event]) {
         let (mut warnings, mut skipped) = (BTreeSet::new(), BTreeSet::new());
+        let mut limit_names = BTreeSet::new();
         let mut gaps: BTreeMap<&String, &String> = BTreeMap::new();
         for event in events {
             match event {
@@ -261,6 +265,18 @@ impl Report {
                 {
                     self.notes
                         .push(format!("{summary}; see {} of this campaign run", run.display()));
+                }
+                // The details of the other limits differ from run to run.
+                Event::Limit { system, limit }
+                    if limit.configured || limit_names.insert((system, &limit.name, &limit.advice)) =>
+                {
+                    let scope = if limit.configured {
+                        ""
+                    } else {
+                        "at least one run of "
+                    };
+                    self.limits
+                        .insert(format!("limit of {scope}{system}: {}", limit.sentence()));
                 }
                 Event::OverBudget(units) => skipped.extend(units),
                 Event::Gap { unit, detail } => gaps.extend([(unit, detail)]),
@@ -337,6 +353,7 @@ impl Report {
             builds: Vec<SystemBuild<'a>>,
             bugs: &'a [Entry],
             notes: &'a [String],
+            limits: &'a BTreeSet<String>,
         }
         let builds = self.builds.all().into_iter();
         let all = All {
@@ -350,6 +367,7 @@ impl Report {
                 .collect(),
             bugs: &self.bugs,
             notes: &self.notes,
+            limits: &self.limits,
         };
         serde_json::to_string(&all).expect("a report is plain data") + "\n"
     }

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::assessment::Limit;
 
 use super::reproducer::Reproducer;
 use crate::bugs::{Faults, Occurrence, Replay, Symptom};
@@ -43,6 +44,11 @@ pub(crate) enum Event {
         name: String,
         summary: String,
         run: PathBuf,
+    },
+    /// What the runs of a system did not test.
+    Limit {
+        system: String,
+        limit: Limit,
     },
     /// The unit with this ID was repeated without the faults of its bugs.
     Unmasked(String),

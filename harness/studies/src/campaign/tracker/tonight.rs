@@ -91,9 +91,16 @@ impl<'a> Tonight<'a> {
         ))
     }
 
-    /// Records the bugs of a unit that has ended with these results.
+    /// Records the limits and the bugs of a unit that has ended with these results.
     pub(crate) fn add_unit(&mut self, unit: &Unit, results: &RunResults) -> Result<()> {
-        if unit.mutant.is_some() || results.assessment.findings.is_empty() {
+        if unit.mutant.is_some() {
+            return Ok(());
+        }
+        for limit in results.assessment.limits.iter().cloned() {
+            let system = unit.system.clone();
+            Event::Limit { system, limit }.store(self.directory)?;
+        }
+        if results.assessment.findings.is_empty() {
             return Ok(());
         }
         for error in &results.assessment.errors {

@@ -1,6 +1,6 @@
 //! What fails the gate, and how it is reported.
 
-use splitbrain_reports::assessment::Gap;
+use splitbrain_reports::assessment::{Gap, Limit};
 
 use super::*;
 use crate::campaign::tracker::tonight::hidden_gap;
@@ -264,4 +264,24 @@ fn a_bug_spreads_to_a_test_that_failed_only_an_assertion_unless_that_lacked_evid
             .fail(2, &Symptom::Updates, "kill")
             .expect(&[State::Open, State::Open], exit);
     }
+}
+
+#[test]
+fn limits_are_reported_and_fail_no_gate() {
+    let mut story = Story::default();
+    let limits = [
+        Limit::of_configuration("setting", "syncs are off", None),
+        Limit::of_configuration("setting", "snapshots are off", None),
+        Limit::of_run("idle", "n1 was idle", None),
+        Limit::of_run("idle", "n2 was idle", None),
+    ];
+    let system = || "store".to_owned();
+    story.on("a").nights[0].1.extend(limits.map(|limit| Event::Limit {
+        system: system(),
+        limit,
+    }));
+    story.expect(&[], Exit::Pass);
+    let text = story.report("").text(200);
+    assert_eq!(text.matches("! limit of ").count(), 3, "{text}");
+    assert!(text.contains("limit of store: syncs are off"), "{text}");
 }
