@@ -273,3 +273,23 @@ fn a_shell_starts_programs_under_a_memory_fault_and_its_children_are_a_limit() {
     workspace.run("system.toml --nemesis memory --time-limit 4s --seed 1", 0);
     assert_contains(&workspace.read("store/latest/results.json"), &["child-processes"]);
 }
+
+#[test]
+#[ignore = "needs libfaketime; run make test-systems"]
+fn a_program_without_libfaketime_is_a_limit_beside_one_that_has_it() {
+    let workspace = Workspace::new();
+    for (wrapper, is_limit) in [("'env', '-u', 'LD_PRELOAD',", true), ("", false)] {
+        let system = format!(
+            "name = 'pair'\nnodes = 1\nlibfaketime = true\ntest = [{{ command = ['true'] }}]\nprocess = [\n\
+            {{ name = 'sidecar', command = ['sleep', '600'] }},\n\
+            {{ name = 'server', command = [{wrapper} 'sleep', '600'] }},\n]"
+        );
+        workspace.write("system.toml", &system);
+        workspace.run(
+            "system.toml --nemesis clock:one-ahead --time-limit 4s --seed 1",
+            0,
+        );
+        let results = workspace.read("store/latest/results.json");
+        assert_eq!(results.contains("clock faults missed"), is_limit, "{results}");
+    }
+}
