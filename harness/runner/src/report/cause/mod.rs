@@ -150,7 +150,16 @@ pub(super) fn explain(
         .filter_map(|entry| entry.node.clone())
         .collect();
     if cause.anomaly_ns.is_some() {
-        let faults = preceding(&results.faults, start_ns, end_ns);
+        let mut faults = preceding(&results.faults, start_ns, end_ns);
+        let crashed = results
+            .ended
+            .iter()
+            .find(|it| exit_ns(&it.node, nemesis) == cause.anomaly_ns);
+        let own = crashed.and_then(|it| recent_at(&results.faults, &it.node, end_ns));
+        if let Some(own) = own.filter(|own| faults.iter().all(|it| it.id != own.id)) {
+            faults.push(own);
+            faults.sort_by_key(|fault| fault.start_ns);
+        }
         start_ns = faults
             .iter()
             .map(|fault| fault.felt_ns().start)
@@ -244,6 +253,16 @@ fn preceding(faults: &[FaultRecord], start_ns: u64, end_ns: u64) -> Vec<&FaultRe
     }
     listed.sort_by_key(|fault| fault.start_ns);
     listed
+}
+
+/// The last fault of a node, unless it ended long before `end_ns`. A restart can fail after the next fault has begun.
+fn recent_at<'a>(faults: &'a [FaultRecord], node: &str, end_ns: u64) -> Option<&'a FaultRecord> {
+    const RESTART_MAX_NS: u64 = 10 * SECOND_NS;
+    let of_node = faults
+        .iter()
+        .filter(|it| it.start_ns <= end_ns && it.nodes.iter().any(|name| name == node));
+    let last = of_node.max_by_key(|it| it.felt_ns().end)?;
+    (last.felt_ns().end.saturating_add(RESTART_MAX_NS) >= end_ns).then_some(last)
 }
 
 /// The first and the last few.
@@ -392,5 +411,18 @@ mod tests {
             [ids(5, 10), ids(20, 25), ids(0, 0)],
             [vec![1, 2], vec![2], vec![]]
         );
+    }
+
+    #[test]
+    fn the_last_fault_of_a_crashed_node_is_named_although_another_is_active() {
+        let faults = [(0, "n1"), (1, "n2")].map(|(id, node)| FaultRecord {
+            id,
+            nodes: vec![node.to_owned()],
+            start_ns: u64::from(id) * SECOND_NS,
+            stop_ns: Some(u64::from(id + 1) * SECOND_NS),
+            ..FaultRecord::default()
+        });
+        let id = |node, seconds: u64| recent_at(&faults, node, seconds * SECOND_NS).map(|it| it.id);
+        assert_eq!([id("n1", 2), id("n1", 60), id("n3", 2)], [Some(0), None, None]);
     }
 }
