@@ -411,6 +411,12 @@ fn assign_modes(entrants: &mut [Entrant], wanted: &[String], workload: &Workload
 /// Leaves an entrant those of its read modes of whose claims the workload shows anything.
 fn keep_shown(entrant: &mut Entrant, workload: &Workload, were_asked_for: bool) -> Result<()> {
     let system = entrant.system;
+    if system.spec().is_some_and(|spec| spec.own_workload().is_some()) {
+        return Err(Failure::Usage(format!(
+            "{} has its own workload, and `compare` supports only the built-in ones; use `run` or a campaign",
+            system.name()
+        )));
+    }
     catalog::workload_of(system, Some(workload.name)).map_err(|failure| match failure {
         Failure::Usage(text) => Failure::Usage(format!("{text}; select another with --workload")),
         other => other,
