@@ -118,13 +118,13 @@ fn checks(probe: &Probe) -> Vec<Check> {
         match needs.iter().find_map(|facility| probe.lacks(*facility)) {
             Some(error) => Err((error.to_string(), error.mend())),
             None if kind.strikes_clocks() => {
-                Ok("the built-in systems support clock skew; no privileges are needed".to_owned())
+                Ok("the bundled systems support clock skew; no privileges are needed".to_owned())
             }
             None if kind == FaultKind::Traitor => {
-                Ok("the built-in systems have a Byzantine mode; no privileges are needed".to_owned())
+                Ok("the bundled systems have a Byzantine mode; no privileges are needed".to_owned())
             }
             None if kind == FaultKind::Membership => {
-                Ok("the built-in systems support membership changes; no privileges are needed".to_owned())
+                Ok("the bundled systems support membership changes; no privileges are needed".to_owned())
             }
             None if needs.is_empty() => {
                 Ok("signaling the user's own processes needs no privileges".to_owned())

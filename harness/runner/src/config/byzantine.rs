@@ -15,7 +15,7 @@ use crate::output;
 pub(super) fn nodes_can_lie(system: &dyn System, nemesis: &[FaultKind]) -> Result<()> {
     match nemesis.contains(&FaultKind::Traitor) && !system.is_bundled() {
         true => Err(contradiction(format!(
-            "the fault traitor is impossible with {}: only built-in systems have a Byzantine mode; omit the \
+            "the fault traitor is impossible with {}: only bundled systems have a Byzantine mode; omit the \
              fault",
             system.name()
         ))),

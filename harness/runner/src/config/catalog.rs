@@ -296,7 +296,7 @@ pub fn mutant(system: &dyn System, text: &str) -> Result<&'static MutantInfo> {
     };
     if owner.mutants().is_empty() {
         return Err(Failure::Usage(format!(
-            "{} has no mutants; only the built-in systems do (see `splitbrain list mutants`)",
+            "{} has no mutants; only the bundled systems do (see `splitbrain list mutants`)",
             owner.name()
         )));
     }

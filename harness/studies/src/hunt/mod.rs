@@ -125,7 +125,7 @@ pub struct HuntOptions {
     /// Neither read nor update a corpus, and do not guide the simulator
     #[arg(long, conflicts_with = "corpus")]
     unguided: bool,
-    /// Only crash nodes after each distinct file operation, and stop when all are covered
+    /// Only crash nodes after each distinct file operation, and stop when all were tried
     #[arg(long)]
     crash_points: bool,
     /// Also inject rolling upgrades to this version, system file or option (see `run --upgrade-to`)

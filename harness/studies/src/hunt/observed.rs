@@ -115,9 +115,7 @@ impl Observed {
             Limit::of_run("interrupted-runs", detail, None)
         });
         let slow = runs(self.slow_recoveries).map(|runs| {
-            let detail = format!(
-                "{runs} skipped episodes, because a node took longer than three elections to serve again"
-            );
+            let detail = format!("{runs} skipped episodes, because a node was slow to serve again");
             Limit::of_run("slow-recoveries", detail, None)
         });
         let idle_memory = self.idle_memory.clone().filter(|_| !self.has_failed_allocation);

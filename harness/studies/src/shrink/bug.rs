@@ -8,7 +8,7 @@
 //! - Where a run broke the promises of all its read modes, any of these failures will do.
 //!
 //! A claim that the user set is no promise. A sound system may break it at any time, so it counts only where the stored run broke
-//! nothing else, and only as the very same violation: else a read mode that is known to be stale would stand for the bug.
+//! nothing else, and only in the same read mode. Otherwise a read mode that is known to be stale would replace the bug.
 
 use std::fmt;
 
