@@ -52,7 +52,12 @@ impl Observed {
             .iter()
             .filter(|it| LASTING_LIMITS.contains(&it.name.as_str()))
         {
-            if self.all.limits.iter().all(|it| it.name != limit.name) {
+            if self
+                .all
+                .limits
+                .iter()
+                .all(|it| (&it.name, &it.advice) != (&limit.name, &limit.advice))
+            {
                 self.all.limits.push(limit.clone());
             }
         }

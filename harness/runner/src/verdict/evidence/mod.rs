@@ -54,7 +54,7 @@ pub const DATA_ON_DISK: &str = "data-on-disk";
 pub const IDLE_MEMORY_FAULT: &str = "idle-memory-fault";
 
 /// The limits of single runs that other runs do not make up for. Their details differ from run to run.
-pub const LASTING_LIMITS: [&str; 3] = [DATA_ELSEWHERE, CLIENT_EXCEPTION, super::service::NAME];
+pub const LASTING_LIMITS: [&str; 3] = [DATA_ELSEWHERE, CLIENT_EXCEPTION, SERVICE_RESUMED];
 
 /// The condition that faults reached running nodes.
 pub const TARGETS_RUNNING: &str = "targets-running";
