@@ -99,7 +99,7 @@ fn replaced_keys(test: &Test) -> Option<Limit> {
         Limit::of_configuration(
             "replaced-keys",
             detail,
-            Some("raise --max-writes-per-key".to_owned()),
+            Some("raise --max-writes-per-key of `splitbrain maelstrom`".to_owned()),
         )
     })
 }
@@ -138,7 +138,7 @@ pub(crate) fn of_memory_faults(effects: &[(String, Effects)]) -> Option<Limit> {
         .filter_map(|(_, it)| it.has_failed_allocation)
         .max()?;
     let detail = "no node logged a failed allocation under the memory faults, so they may have had no effect";
-    let advice = "make the faults last longer, or raise --rate".to_owned();
+    let advice = "use `run` with longer faults or a higher --rate".to_owned();
     (!has_failed).then(|| Limit::of_run(IDLE_MEMORY_FAULT, detail, Some(advice)))
 }
 
@@ -178,7 +178,7 @@ pub(crate) fn of_libfaketime(effects: &[(String, Effects)]) -> Option<Limit> {
         .iter()
         .any(|(_, it)| !it.partly_skewed_nodes.is_empty())
         .then(|| {
-            let detail = "clock faults missed the Go or statically linked programs of the nodes";
+            let detail = "clock faults missed programs that libfaketime does not affect, such as Go or statically linked ones";
             let advice = "remove `libfaketime` from the system file".to_owned();
             Limit::of_configuration("libfaketime", detail, Some(advice))
         })

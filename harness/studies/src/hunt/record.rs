@@ -16,8 +16,7 @@ use crate::executor::status::roughly;
 use crate::output::{self, wrap};
 use crate::verdict::evidence::{AT_THE_END, FINAL_READS, SERVED_AT_THE_END, SUITE};
 
-const NO_FAILOVER: &str =
-    "No failover happened. Raise --budget, or give the system's failover time with --failover-time.";
+const NO_FAILOVER: &str = "No failover happened during a fault. Raise --budget, or give the system's failover time with --failover-time.";
 
 /// The name of the gap of a hunt that did not do all that it was asked to.
 pub(super) const UNFINISHED: &str = "unfinished";
