@@ -221,7 +221,6 @@ impl Fault for NoMemory {
         self.after = self.observe_healing(arena)?;
         let deadline = Instant::now() + LATE_EXIT;
         for (node, pid) in &self.healed {
-            self.has_failed_load |= arena.nodes.take_failed_load(*node);
             if self.has_logged_failure(*node) {
                 self.exiting.push((*node, *pid, deadline));
             }
@@ -249,7 +248,10 @@ impl Fault for NoMemory {
         Ok(self.exiting.is_empty())
     }
 
-    fn evidence_after(&mut self, _arena: Arena<'_>) -> Result<Evidence, FaultError> {
+    fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
+        for (node, _) in &self.healed {
+            self.has_failed_load |= arena.nodes.take_failed_load(*node);
+        }
         Ok(self.after.clone())
     }
 

@@ -346,6 +346,7 @@ impl<'a> Conclusion<'a> {
             &self.recorded.log.state().effects,
             &self.results.faults,
             &self.recorded.deaths,
+            |node| cause::exit_ns(node, &self.nemesis),
         ));
         all.extend(limits::of_libfaketime(&self.recorded.log.state().effects));
         all.extend(limits::of_memory_faults(&self.recorded.log.state().effects));

@@ -147,21 +147,26 @@ pub(crate) fn of_failed_loads(
     effects: &[(String, Effects)],
     faults: &[FaultRecord],
     deaths: &[Death],
+    exit_ns: impl Fn(&str) -> Option<u64>,
 ) -> Vec<Limit> {
+    const NOTICE_NS: u64 = 1_000_000_000;
     let excused = effects.iter().any(|(_, it)| it.has_failed_load).then(|| {
         let detail = "new processes died from SIGSEGV under memory faults, and are assumed to have failed to load a program";
         let advice = "if the server forks workers, add their crash message to `forbidden-logs`".to_owned();
         Limit::of_configuration("memory-new-processes", detail, Some(advice))
     });
     let is_doubtful = |death: &Death| {
-        let last = faults
-            .iter()
-            .rfind(|it| it.nodes.contains(&death.node.to_string()));
+        let node = death.node.to_string();
+        // The exit may be noticed only after the healing.
+        let is_active = |fault: &FaultRecord| {
+            exit_ns(&node).is_none_or(|at| at.saturating_sub(NOTICE_NS) <= fault.felt_ns().end)
+        };
+        let last = faults.iter().rfind(|it| it.nodes.contains(&node));
         let signal = death
             .status
             .signal()
             .or(death.status.code().map(|code| code - 128));
-        signal == Some(SIGSEGV) && last.is_some_and(|it| it.kind == FaultKind::Memory.name())
+        signal == Some(SIGSEGV) && last.is_some_and(|it| it.kind == FaultKind::Memory.name() && is_active(it))
     };
     let reported = deaths.iter().any(is_doubtful).then(|| {
         let detail =
@@ -227,12 +232,13 @@ mod tests {
 
     #[test]
     fn a_segmentation_fault_under_a_memory_fault_is_qualified() {
-        let names = |has_failed_load, kind: FaultKind, wait_status| {
+        let names = |has_failed_load, kind: FaultKind, wait_status, exit_ns| {
             let mut effects = Effects::default();
             effects.has_failed_load = has_failed_load;
             let fault = FaultRecord {
                 kind: kind.name().to_owned(),
                 nodes: vec!["n1".to_owned()],
+                stop_ns: Some(1),
                 ..FaultRecord::default()
             };
             let death = Death {
@@ -243,12 +249,16 @@ mod tests {
                 last_lines: Vec::new(),
                 had_no_memory: false,
             };
-            let limits = of_failed_loads(&[(String::new(), effects)], &[fault], &[death]);
+            let limits = of_failed_loads(&[(String::new(), effects)], &[fault], &[death], |_| Some(exit_ns));
             Vec::from_iter(limits.into_iter().map(|it| it.name))
         };
-        assert_eq!(names(false, FaultKind::Memory, SIGSEGV), ["memory-exec"]);
-        assert_eq!(names(true, FaultKind::Memory, 1 << 8), ["memory-new-processes"]);
-        assert!(names(false, FaultKind::Pause, SIGSEGV).is_empty());
+        assert_eq!(names(false, FaultKind::Memory, SIGSEGV, 1), ["memory-exec"]);
+        assert!(names(false, FaultKind::Memory, SIGSEGV, u64::MAX).is_empty());
+        assert_eq!(
+            names(true, FaultKind::Memory, 1 << 8, 1),
+            ["memory-new-processes"]
+        );
+        assert!(names(false, FaultKind::Pause, SIGSEGV, 1).is_empty());
     }
 
     #[test]
