@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
+use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunVerdict;
 
@@ -23,6 +24,7 @@ use super::partition::Partition;
 use super::setup::Setup;
 use super::tracker::{Bug, Event, Ledger, State};
 use crate::failure::Result;
+use crate::verdict::evidence::LASTING_LIMITS;
 
 /// Everything that is reported about a nightly run, in any format.
 #[derive(Clone, Debug)]
@@ -255,7 +257,7 @@ impl Report {
 
     fn add_events(&mut self, events: &[Event]) {
         let (mut warnings, mut skipped) = (BTreeSet::new(), BTreeSet::new());
-        let mut limit_names = BTreeSet::new();
+        let mut limit_kinds = BTreeSet::new();
         let mut gaps: BTreeMap<&String, &String> = BTreeMap::new();
         for event in events {
             match event {
@@ -266,10 +268,7 @@ impl Report {
                     self.notes
                         .push(format!("{summary}; see {} of this campaign run", run.display()));
                 }
-                // The details of the other limits differ from run to run.
-                Event::Limit { system, limit }
-                    if limit.configured || limit_names.insert((system, &limit.name, &limit.advice)) =>
-                {
+                Event::Limit { system, limit } if limit_kinds.insert((system, kind_of(limit))) => {
                     let scope = if limit.configured {
                         ""
                     } else {
@@ -370,6 +369,17 @@ impl Report {
             limits: &self.limits,
         };
         serde_json::to_string(&all).expect("a report is plain data") + "\n"
+    }
+}
+
+/// What identifies a limit across runs, whose nodes, counts and error messages differ.
+fn kind_of(limit: &Limit) -> String {
+    match limit.configured {
+        true => limit.sentence(),
+        false if LASTING_LIMITS.contains(&limit.name.as_str()) => {
+            format!("{} {:?}", limit.name, limit.advice)
+        }
+        false => limit.detail.replace(|c: char| c.is_ascii_digit(), ""),
     }
 }
 

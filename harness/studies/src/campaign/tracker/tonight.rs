@@ -96,7 +96,14 @@ impl<'a> Tonight<'a> {
         if unit.mutant.is_some() {
             return Ok(());
         }
-        for limit in results.assessment.limits.iter().cloned() {
+        // The limits of a single run qualify only a pass.
+        let has_failed = !unit.is_search && results.assessment.verdict() > RunVerdict::Unknown;
+        let limits = results
+            .assessment
+            .limits
+            .iter()
+            .filter(|it| it.configured || !has_failed);
+        for limit in limits.cloned() {
             let system = unit.system.clone();
             Event::Limit { system, limit }.store(self.directory)?;
         }

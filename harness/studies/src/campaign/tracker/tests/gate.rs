@@ -274,6 +274,7 @@ fn limits_are_reported_and_fail_no_gate() {
         Limit::of_configuration("setting", "snapshots are off", None),
         Limit::of_run("idle", "n1 was idle", None),
         Limit::of_run("idle", "n2 was idle", None),
+        Limit::of_run("idle", "the disk was idle", None),
     ];
     let system = || "store".to_owned();
     story.on("a").nights[0].1.extend(limits.map(|limit| Event::Limit {
@@ -282,6 +283,6 @@ fn limits_are_reported_and_fail_no_gate() {
     }));
     story.expect(&[], Exit::Pass);
     let text = story.report("").text(200);
-    assert_eq!(text.matches("! limit of ").count(), 3, "{text}");
+    assert_eq!(text.matches("! limit of ").count(), 4, "{text}");
     assert!(text.contains("limit of store: syncs are off"), "{text}");
 }
