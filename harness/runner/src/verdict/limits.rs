@@ -99,7 +99,7 @@ fn replaced_keys(test: &Test) -> Option<Limit> {
         Limit::of_configuration(
             "replaced-keys",
             detail,
-            Some("raise --max-writes-per-key of `splitbrain maelstrom`".to_owned()),
+            Some("raise --ops-per-key, or --max-writes-per-key of `splitbrain maelstrom`".to_owned()),
         )
     })
 }
@@ -135,7 +135,7 @@ pub(crate) fn of_http() -> impl Iterator<Item = Limit> {
 pub(crate) fn of_memory_faults(effects: &[(String, Effects)]) -> Option<Limit> {
     let has_failed = effects
         .iter()
-        .filter_map(|(_, it)| it.has_failed_allocation)
+        .filter_map(|(_, it)| Some(it.has_failed_allocation? || it.has_failed_load))
         .max()?;
     let detail = "no node logged a failed allocation under the memory faults, so they may have had no effect";
     let advice = "use `run` with longer faults or a higher --rate".to_owned();

@@ -163,7 +163,7 @@ impl Unserved {
                 unrequested,
                 "was sent no",
                 " after the cluster recovered",
-                Some("raise --rate"),
+                Some("use `run` with a higher --rate"),
             ),
             limit(
                 self.corrupted.iter().collect(),
