@@ -39,7 +39,7 @@ fn every_system_with_a_known_bug_has_a_test() {
     let tested = KNOWN_BUGS.iter().filter(|bug| TESTED.contains(&bug.id));
     let systems: Vec<&str> = tested.map(|bug| bug.system).collect();
     assert_eq!(systems.len(), TESTED.len(), "a test names an unknown bug");
-    // MinIO's only entry depends on a race, which half of its runs lose.
+    // MinIO's only entry depends on a race between a timeout and a commit.
     for bug in KNOWN_BUGS.iter().filter(|bug| bug.id != "minio-abandoned-put") {
         assert!(systems.contains(&bug.system), "add a test for {}", bug.system);
     }

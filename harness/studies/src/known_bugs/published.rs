@@ -287,7 +287,7 @@ pub const KNOWN_BUGS: &[KnownBug] = &[
         ],
         faults: Some(include_str!("schedules/minio-abandoned-put.toml")),
         ends_servers: false,
-        affected_by: &["--op-timeout=300ms"],
+        affected_by: &["--op-timeout=240ms"],
         remedy: &["--op-timeout=10s"],
     },
     KnownBug {
