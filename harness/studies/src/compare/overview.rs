@@ -47,6 +47,14 @@ pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
         }
         table.row(row);
     }
+    if modes
+        .iter()
+        .filter_map(Mode::cost)
+        .flatten()
+        .any(|it| it.contains('?'))
+    {
+        legend.push("?: could not be measured; counting syncs requires access to /dev/fuse.");
+    }
     let legend = (!legend.is_empty()).then(|| wrap(&legend.join(" "), width) + "\n");
     format!("\n{}{}", table.render(width), legend.unwrap_or_default())
 }
