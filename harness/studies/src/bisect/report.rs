@@ -96,7 +96,7 @@ fn earlier_wording(others: &[OtherBug], symptom: &Symptom, [good, bad]: [&String
     let line = lines.find(|it| it.commits.contains(good) && !it.commits.contains(bad))?;
     Some(format!(
         " It may only have reworded the line, because --good has this finding instead: {}. If that is the same bug, bisect \
-         the run {} with an earlier --good.",
+         the run {} between an earlier commit and --good.",
         line.bug,
         line.run.display()
     ))
