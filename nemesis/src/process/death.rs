@@ -63,6 +63,12 @@ impl Death {
     }
 }
 
+/// The signal that an exit status may stand for. Shells and the JVM report a signal as 128 plus its number.
+#[must_use]
+pub fn reported_signal(status: ExitStatus) -> Option<i32> {
+    status.signal().or(status.code().map(|code| code - 128))
+}
+
 /// An exit status as the predicate of a sentence.
 pub(super) fn how_it_ended(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {

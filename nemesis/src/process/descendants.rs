@@ -72,9 +72,8 @@ pub struct Exited {
 impl Exited {
     fn is_crash(&self) -> bool {
         self.status.is_some_and(|status| {
-            // Shells and the JVM report a signal as 128 plus its number.
-            let signal = status.signal().or(status.code().map(|code| code - 128));
-            let was_stopped = signal.is_some_and(|signal| STOP_REQUESTS.contains(&signal));
+            let was_stopped =
+                super::reported_signal(status).is_some_and(|signal| STOP_REQUESTS.contains(&signal));
             let is_error = status
                 .signal()
                 .is_some_and(|signal| PROGRAM_ERRORS.contains(&signal));

@@ -36,7 +36,7 @@ use nix::sys::signal::Signal;
 pub use candor::Candor;
 pub(crate) use cause::Cause;
 pub use clock::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading};
-pub use death::Death;
+pub use death::{Death, reported_signal};
 pub use descendants::Exited;
 pub(crate) use log_mark::{LogMark, matches_log};
 pub use log_tail::{fatal_message, last_lines, reason_for_exit, without_colors};

@@ -21,7 +21,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, raise, signal};
 use splitbrain_clock::{host_time, real};
 use splitbrain_consensus::NodeId;
-use splitbrain_nemesis::process::CORRUPTED;
+use splitbrain_nemesis::process::{CORRUPTED, reported_signal};
 use splitbrain_systems::{Container, NodePlan, Task, state_dir};
 
 use super::container::{self, Entered};
@@ -498,8 +498,7 @@ impl Supervisor<'_> {
                 }
                 None => {}
                 Some(status) if is_terminating() => {
-                    let was_stopped =
-                        status.signal().or(status.code().map(|code| code - 128)) == Some(stop_signal);
+                    let was_stopped = reported_signal(status) == Some(stop_signal);
                     let is_orderly = status.success() || status.code() == Some(task.stop_status.into());
                     if is_orderly || was_stopped {
                         continue;

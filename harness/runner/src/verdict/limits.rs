@@ -1,11 +1,9 @@
 //! What the configuration of a run keeps out of its test.
 
-use std::os::unix::process::ExitStatusExt as _;
-
 use nix::libc::SIGSEGV;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::faults::Effects;
-use splitbrain_nemesis::process::Death;
+use splitbrain_nemesis::process::{Death, reported_signal};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::FaultRecord;
@@ -162,11 +160,8 @@ pub(crate) fn of_failed_loads(
             exit_ns(&node).is_none_or(|at| at.saturating_sub(NOTICE_NS) <= fault.felt_ns().end)
         };
         let last = faults.iter().rfind(|it| it.nodes.contains(&node));
-        let signal = death
-            .status
-            .signal()
-            .or(death.status.code().map(|code| code - 128));
-        signal == Some(SIGSEGV) && last.is_some_and(|it| it.kind == FaultKind::Memory.name() && is_active(it))
+        reported_signal(death.status) == Some(SIGSEGV)
+            && last.is_some_and(|it| it.kind == FaultKind::Memory.name() && is_active(it))
     };
     let reported = deaths.iter().any(is_doubtful).then(|| {
         let detail =
@@ -191,6 +186,8 @@ pub(crate) fn of_libfaketime(effects: &[(String, Effects)]) -> Option<Limit> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
+
     use super::*;
     use crate::config::configure;
     use crate::config::options::TestOptions;
