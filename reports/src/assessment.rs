@@ -365,6 +365,12 @@ impl Assessment {
         }
     }
 
+    /// The limits of a single run that are worth showing. Those that arose during the run qualify only a pass.
+    pub fn relevant_limits(&self) -> impl Iterator<Item = &Limit> {
+        let has_failed = self.verdict() > RunVerdict::Unknown;
+        self.limits.iter().filter(move |it| it.configured || !has_failed)
+    }
+
     /// Adds the findings, warnings and configured limits of the run in `directory`. Its gaps and errors are not added,
     /// because other runs can make up for them. A finding is replaced only by its confirmation.
     pub fn absorb(&mut self, other: &Self, directory: &Path) {

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use splitbrain_reports::assessment::Assessment;
-use splitbrain_reports::results::RunVerdict;
 
 use super::wrap::{paragraph, shortened};
 
@@ -41,14 +40,10 @@ pub fn findings(assessment: &Assessment, shown: &str, width: usize) -> String {
     text
 }
 
-/// A line for each limit. Limits that arose during a run are omitted if it failed, because they qualify only a pass.
+/// A line for each [relevant limit](Assessment::relevant_limits).
 #[must_use]
 pub fn limits(assessment: &Assessment, width: usize) -> String {
-    let has_failed = assessment.verdict() > RunVerdict::Unknown;
-    let limits = assessment
-        .limits
-        .iter()
-        .filter(|limit| limit.configured || !has_failed);
+    let limits = assessment.relevant_limits();
     let line = |text: String| paragraph(&format!("limit: {text}"), 0, width);
     limits.map(|limit| line(limit.sentence())).collect()
 }

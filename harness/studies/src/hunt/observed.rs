@@ -12,7 +12,7 @@ use crate::executor::stalls::{has_worked, is_stalled};
 use crate::exit::Exit;
 use crate::output;
 use crate::verdict::evidence::{
-    IDLE_MEMORY_FAULT, LASTING_LIMITS, LATE_EXIT, RECOVERED, SERVED_AT_THE_END, TARGETS_RUNNING,
+    IDLE_MEMORY_FAULT, LATE_EXIT, RECOVERED, SERVED_AT_THE_END, TARGETS_RUNNING, lasting_identity,
 };
 
 /// The union of the findings and warnings of all runs, and the gaps that are still open.
@@ -47,17 +47,9 @@ impl Observed {
             finding.mark_unconfirmed("no client had been served, so the system may be misconfigured");
         }
         self.all.absorb(&assessment, directory);
-        for limit in assessment
-            .limits
-            .iter()
-            .filter(|it| LASTING_LIMITS.contains(&it.name.as_str()))
-        {
-            if self
-                .all
-                .limits
-                .iter()
-                .all(|it| (&it.name, &it.advice) != (&limit.name, &limit.advice))
-            {
+        for limit in &assessment.limits {
+            let identity = lasting_identity(limit);
+            if identity.is_some() && self.all.limits.iter().all(|it| lasting_identity(it) != identity) {
                 self.all.limits.push(limit.clone());
             }
         }
@@ -187,6 +179,7 @@ mod tests {
 
     use super::*;
     use crate::samples;
+    use crate::verdict::evidence::LASTING_LIMITS;
 
     fn exit_after(runs: &[RunResults]) -> (Exit, Vec<PathBuf>) {
         let mut observed = Observed::default();

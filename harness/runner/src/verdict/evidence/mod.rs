@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use splitbrain_checker::history::{Action, Op, Outcome};
 use splitbrain_nemesis::node::names;
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::{Condition, FaultRecord};
 
 use super::corruption::corrupts_minority;
@@ -55,6 +56,15 @@ pub const IDLE_MEMORY_FAULT: &str = "idle-memory-fault";
 
 /// The limits of single runs that other runs do not make up for. Their details differ from run to run.
 pub const LASTING_LIMITS: [&str; 3] = [DATA_ELSEWHERE, CLIENT_EXCEPTION, SERVICE_RESUMED];
+
+/// What identifies one of the [`LASTING_LIMITS`] across runs, or `None` for another limit.
+#[must_use]
+pub fn lasting_identity(limit: &Limit) -> Option<(&str, Option<&str>)> {
+    let name = limit.name.as_str();
+    LASTING_LIMITS
+        .contains(&name)
+        .then_some((name, limit.advice.as_deref()))
+}
 
 /// The condition that faults reached running nodes.
 pub const TARGETS_RUNNING: &str = "targets-running";

@@ -24,7 +24,7 @@ use super::partition::Partition;
 use super::setup::Setup;
 use super::tracker::{Bug, Event, Ledger, State};
 use crate::failure::Result;
-use crate::verdict::evidence::LASTING_LIMITS;
+use crate::verdict::evidence::lasting_identity;
 
 /// Everything that is reported about a nightly run, in any format.
 #[derive(Clone, Debug)]
@@ -374,12 +374,10 @@ impl Report {
 
 /// What identifies a limit across runs, whose nodes, counts and error messages differ.
 fn kind_of(limit: &Limit) -> String {
-    match limit.configured {
-        true => limit.sentence(),
-        false if LASTING_LIMITS.contains(&limit.name.as_str()) => {
-            format!("{} {:?}", limit.name, limit.advice)
-        }
-        false => limit.detail.replace(|c: char| c.is_ascii_digit(), ""),
+    match lasting_identity(limit) {
+        _ if limit.configured => limit.sentence(),
+        Some(identity) => format!("{identity:?}"),
+        None => limit.detail.replace(|c: char| c.is_ascii_digit(), ""),
     }
 }
 

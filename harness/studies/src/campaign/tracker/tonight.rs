@@ -96,14 +96,11 @@ impl<'a> Tonight<'a> {
         if unit.mutant.is_some() {
             return Ok(());
         }
-        // The limits of a single run qualify only a pass.
-        let has_failed = !unit.is_search && results.assessment.verdict() > RunVerdict::Unknown;
-        let limits = results
-            .assessment
-            .limits
-            .iter()
-            .filter(|it| it.configured || !has_failed);
-        for limit in limits.cloned() {
+        let limits = match unit.is_search {
+            true => results.assessment.limits.clone(),
+            false => results.assessment.relevant_limits().cloned().collect(),
+        };
+        for limit in limits {
             let system = unit.system.clone();
             Event::Limit { system, limit }.store(self.directory)?;
         }
