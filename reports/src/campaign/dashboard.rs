@@ -17,6 +17,8 @@ pub struct Dashboard {
     pub fixed: Vec<Bug>,
     /// What the system did, if that caused the verdict of an error.
     pub system_error: Option<SystemError>,
+    /// What the latest nightly run did not test, a sentence each. This does not affect the verdict.
+    pub limits: Vec<String>,
 }
 
 /// A bug on the page.
@@ -47,6 +49,7 @@ impl From<Campaign> for Dashboard {
             bugs: Vec::new(),
             fixed: Vec::new(),
             system_error: None,
+            limits: Vec::new(),
         }
     }
 }

@@ -253,6 +253,13 @@ impl Told<'_> {
         let mut dashboard = Dashboard::from(self.campaign());
         dashboard.builds = self.report.build_lines();
         dashboard.system_error = self.report.system_error();
+        // A campaign of many systems has too many for the top of the page.
+        dashboard.limits = match self.report.limits.len() {
+            0..=LIMITS_LISTED => Vec::from_iter(self.report.limits.iter().cloned()),
+            count => vec![format!(
+                "these runs have {count} limits, which the command below lists"
+            )],
+        };
         for entry in &self.report.bugs {
             let mut entry = entry.clone();
             let run = entry
@@ -295,13 +302,6 @@ impl Told<'_> {
         for (night, of_bugs) in nights.iter_mut().zip(&self.report.bug_verdicts) {
             night.verdict = night.verdict.max(*of_bugs);
         }
-        // A campaign of many systems has too many for the top of the page.
-        let limits = match self.report.limits.len() {
-            0..=LIMITS_LISTED => Vec::from_iter(self.report.limits.iter().cloned()),
-            count => vec![format!(
-                "these runs have {count} limits, which the command below lists"
-            )],
-        };
         shown::Campaign {
             name: header.campaign.clone(),
             part: self.part.clone(),
@@ -313,7 +313,7 @@ impl Told<'_> {
                 .unfinished
                 .clone()
                 .unwrap_or_else(|| news::reason(self.report)),
-            doubts: [self.report.doubts(), self.report.notes.clone(), limits].concat(),
+            doubts: [self.report.doubts(), self.report.notes.clone()].concat(),
             command: self.command.clone(),
             nights,
             failures: self.failures(),
