@@ -336,6 +336,7 @@ impl<'a> Conclusion<'a> {
         all.extend(clocks::drift_limit(test));
         all.extend(crashes::unwatched_limit(&self.recorded.log.state().unwatched));
         all.extend(limits::of_http());
+        all.extend(limits::of_replaced_keys(test, self.examined.counts.total));
         all.extend(self.recorded.after.client_exception.clone());
         if test.has_own_workload() {
             all.extend(crate::user_workload::generator::short_secret_limit(

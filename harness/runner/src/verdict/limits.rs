@@ -19,7 +19,6 @@ pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
     limits.extend(skipped_read_modes(test));
     limits.extend(nodes_without_data(test));
     limits.extend(leader_of_other_data(test));
-    limits.extend(replaced_keys(test));
     if test
         .schedule
         .events
@@ -89,9 +88,10 @@ fn leader_of_other_data(test: &Test) -> Option<Limit> {
 }
 
 /// Maelstrom limits the requested writes of a key, so the failed writes of an outage can replace every key.
-fn replaced_keys(test: &Test) -> Option<Limit> {
-    let has_transactions = test.maelstrom().is_some() && test.workload().ok()?.maelstrom?.starts_with("txn-");
-    (has_transactions && !test.schedule.events.is_empty()).then(|| {
+pub(crate) fn of_replaced_keys(test: &Test, requests: u64) -> Option<Limit> {
+    let writes_max = requests.saturating_mul(test.maelstrom()?.max_txn_length.into());
+    let has_transactions = test.workload().ok()?.maelstrom?.starts_with("txn-");
+    (has_transactions && writes_max >= test.mix.ops_per_key && !test.schedule.events.is_empty()).then(|| {
         let detail =
             "failed writes also replace keys, so a commit that was lost in an outage may never be read";
         Limit::of_configuration(
@@ -266,5 +266,23 @@ mod tests {
             of_test(&test).iter().any(|it| it.name == "corrupted-nodes")
         };
         assert!(is_reported("corrupt-file:minority-bit-flip") && !is_reported("kill"));
+    }
+
+    #[test]
+    fn keys_are_a_limit_only_if_the_run_could_replace_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let system = directory.path().join("system.toml");
+        std::fs::write(
+            &system,
+            "name = 'mine'\nprotocol = 'maelstrom'\ncommand = ['sh']\nworkloads = ['list-append']\nmaelstrom = {}",
+        )
+        .unwrap();
+        let line = format!(
+            "splitbrain run --system {} --workload list-append --nemesis partition --ops-per-key 400",
+            system.display()
+        );
+        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let is_reported = |requests| of_replaced_keys(&test, requests).is_some();
+        assert_eq!([99, 100].map(is_reported), [false, true]);
     }
 }
