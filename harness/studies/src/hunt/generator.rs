@@ -29,7 +29,7 @@ const FIRST_MS: u64 = 5_000;
 /// The least number of failover times in a run of episodes.
 const FAILOVERS: u64 = 8;
 /// The name of the runs with the defaults of `run`, and the failover times that those last.
-const DEFAULT_RUN: &str = "default-run";
+pub(super) const DEFAULT_RUN: &str = "default-run";
 const DEFAULT_FAILOVERS: u64 = 12;
 /// The first runs are short, so that many strategies get an early turn.
 const SHORT_TURNS: usize = 30;

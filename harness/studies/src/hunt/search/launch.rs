@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::{Search, TRIED};
 use crate::executor::{Priority, run_command};
 use crate::failure::{Failure, Result};
+use crate::hunt::generator::DEFAULT_RUN;
 use crate::hunt::trial::Trial;
 use crate::hunt::{crash_points, throttle};
 
@@ -90,8 +91,8 @@ impl Search<'_> {
             .system
             .spec()
             .map_or(1, splitbrain_systems::SystemSpec::first_node);
-        // With its defaults, `run` measures the failover time itself.
-        let failover_time = match self.default_runs.contains(&self.started) {
+        // With its defaults, `run` measures the failover time itself. A stated time would also change the faults of a repetition.
+        let failover_time = match trial.strategy == DEFAULT_RUN {
             true => self.stated_failover_time,
             false => self.pacing.failover_time(),
         };
