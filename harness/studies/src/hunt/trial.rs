@@ -9,6 +9,7 @@ use super::episodes::Planned;
 use super::script::RECOVERY_PHASES;
 use crate::failure::Result;
 use crate::schedule_file;
+use crate::shrink::REST_MS;
 use crate::store::RunFolder;
 
 /// What a run has that may be varied.
@@ -59,18 +60,23 @@ impl Trial {
             .checked_div(waits)
     }
 
-    /// Drops the faults that would end after `limit_ms` if each trigger took half of its time. A prefix keeps the ids of its faults.
+    /// Drops the faults that would end after `limit_ms` if each trigger took half of its time, but keeps the first episode.
+    /// A prefix keeps the ids of its faults.
     pub(super) fn limit_waits(&mut self, limit_ms: u64) {
         let mut waits_ms = 0;
         let fits = |fault: &&ScheduledFault| {
+            let is_first = waits_ms == 0;
             let awaited = fault.triggers().filter(|it| it.event != EventKind::Now);
-            // At most one with `each` takes all its time.
-            let usual_ms = |it: &Trigger| it.wait_ms() / if it.awaits_each() { RECOVERY_PHASES } else { 1 };
-            waits_ms += awaited.map(usual_ms).sum::<u64>() / 2;
+            // The first trigger and those with `each` have longer limits, which at most one of them reaches.
+            let usual_ms = |(place, it): (usize, &Trigger)| match it.awaits_each() || is_first && place == 0 {
+                true => it.wait_ms() / RECOVERY_PHASES,
+                false => it.wait_ms(),
+            };
+            waits_ms += awaited.enumerate().map(usual_ms).sum::<u64>() / 2;
             waits_ms == 0 || fault.stop_ms + waits_ms <= limit_ms
         };
         let events = &mut self.schedule.events;
-        events.truncate(events.iter().take_while(fits).count());
+        events.truncate(events.iter().take_while(fits).count().max(first_episode(events)));
     }
 
     /// The arguments of `run` for it, beside those that all runs of the search have. Its faults go to `faults`.
@@ -98,12 +104,25 @@ impl Trial {
     }
 }
 
+/// The number of faults before the first rest.
+fn first_episode(faults: &[ScheduledFault]) -> usize {
+    let mut end_ms = faults.first().map_or(0, |it| it.stop_ms);
+    let continues = |fault: &&ScheduledFault| {
+        let is_before_rest = fault.start_ms < end_ms + REST_MS;
+        end_ms = end_ms.max(fault.stop_ms);
+        is_before_rest
+    };
+    faults.iter().take_while(continues).count()
+}
+
 #[cfg(test)]
 mod tests {
     use splitbrain_nemesis::node::NodeSet;
     use splitbrain_nemesis::schedule::FaultVariant;
 
     use super::*;
+    use crate::hunt::pacing::Times;
+    use crate::hunt::script::Script;
 
     #[test]
     fn only_triggers_that_wait_count_against_the_time_of_a_run() {
@@ -123,5 +142,29 @@ mod tests {
             trial.schedule.events.len()
         };
         assert_eq!([EventKind::Now, EventKind::Ack].map(kept), [10, 3]);
+    }
+
+    #[test]
+    fn a_system_that_starts_slowly_keeps_its_first_episode() {
+        let times = Times {
+            start_ms: 60_000,
+            ..Times::FAST
+        };
+        let mut script = Script::new(times, 3);
+        for _ in 0..3 {
+            for variant in [
+                FaultVariant::Kill(NodeSet::One),
+                FaultVariant::Pause(NodeSet::One),
+            ] {
+                script.inject(variant, Trigger::new(EventKind::Ack, "healthy"), 0);
+            }
+            script.end_episode();
+        }
+        let mut trial = Trial {
+            schedule: script.finish().0,
+            ..Trial::default()
+        };
+        trial.limit_waits(30_000);
+        assert_eq!(trial.schedule.events.len(), 2);
     }
 }
