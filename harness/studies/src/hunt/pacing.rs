@@ -153,12 +153,18 @@ impl Pacing {
             .failover_time
             .map_or(FAILOVER_WAIT, |_| self.scale.failover_wait());
         let mut random = Random::new(seed.wrapping_add(self.probes), "failover");
+        let mut schedule = calibrate::schedule(variant, wait.min(left / 3));
+        // The first of two faults is healed early, which disturbs a slow failover. A single one is held for the whole wait.
+        if self.probes > 1 {
+            schedule.events.remove(0);
+            schedule.events[0].id = 0;
+        }
         Some(Trial {
             nodes: field.sizes[0],
             observers: 0,
             load: Load::Varied.flags(field, field.workloads[0], &[variant.kind()], 0, &mut random),
             load_ms: calibrate::LOAD.as_millis(),
-            schedule: calibrate::schedule(variant, wait.min(left / 3)),
+            schedule,
             seed: *self.probing.insert(random.below(u64::from(u32::MAX))),
             strategy: "failover".to_owned(),
             ..Trial::default()
@@ -260,6 +266,17 @@ mod tests {
             (vec![FaultKind::Kill], Some(30_000))
         );
         assert!(etcd.requires_failover() && !raft.requires_failover());
+    }
+
+    #[test]
+    fn the_second_measurement_holds_a_single_fault() {
+        let (mut etcd, field) = pacing("etcd");
+        let faults = [(); 3].map(|()| {
+            let trial = etcd.probe(&field, 1, Duration::from_secs(600))?;
+            etcd.learn(&trial, Some(&RunResults::default()));
+            Some(trial.schedule.events.len())
+        });
+        assert_eq!(faults, [Some(2), Some(1), None]);
     }
 
     #[test]
