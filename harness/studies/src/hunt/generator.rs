@@ -210,8 +210,13 @@ impl Generator {
 
     fn bursts(&mut self, field: &Field, times: Times, load_ms: u64) -> Trial {
         let random = &mut self.random;
+        let is_first = !self.first.is_empty();
         let workload = self.first.pop().unwrap_or_else(|| field.workload(random));
-        let kinds = field.swarm(random);
+        let mut kinds = field.swarm(random);
+        // The first runs must be short, and each replacement of a server extends a run until it is complete.
+        if is_first && kinds.len() > 1 {
+            kinds.retain(|kind| *kind != FaultKind::Membership);
+        }
         let (mut nodes, observers) = field.cluster(&kinds, random);
         if field.untested.awaits_upgrade() {
             // Each node lengthens the rolling upgrade that follows.
