@@ -153,7 +153,7 @@ pub(super) mod tests {
 
     /// What a made-up run takes beyond its load.
     const BEYOND_LOAD: Duration = Duration::from_secs(4);
-    const HOURS: Duration = Duration::from_secs(100 * 3_600);
+    pub(in crate::shrink) const HOURS: Duration = Duration::from_secs(100 * 3_600);
 
     /// Runs that fail at a rate which depends on what is run, and take as long as real ones on a clock of their own.
     struct Fake {
@@ -264,13 +264,17 @@ pub(super) mod tests {
 
     /// Runs without a budget that fail at this rate.
     pub(in crate::shrink) fn bench(rate: Rate, seed: u64) -> Bench {
+        bench_within(rate, seed, HOURS)
+    }
+
+    pub(in crate::shrink) fn bench_within(rate: Rate, seed: u64, budget: Duration) -> Bench {
         let fake = Fake {
             store: None,
             random: Random::new(seed, "runs"),
             rate,
             runs: 0,
             elapsed: Duration::ZERO,
-            budget: HOURS,
+            budget,
             interrupted_after: u32::MAX,
         };
         Bench::new(

@@ -74,6 +74,7 @@ pub(super) fn choose(
 ) -> Result<Option<Whole>, Stop> {
     let has_episodes = candidates.iter().any(|it| it.0 == Origin::Episode);
     let (mut best, mut rejected): (Option<Whole>, _) = (None, None);
+    let mut has_measured_whole = false;
     for (origin, what, setup) in candidates {
         let (origin, player) = (*origin, &bench.player);
         let is_part = [Origin::Diagnosis, Origin::Episode].contains(&origin);
@@ -88,7 +89,9 @@ pub(super) fn choose(
         } else {
             Goal::Rate
         };
-        let measured = match bench.measure(what, setup, bugs, (goal, is_part)) {
+        let measured = bench.measure(what, setup, bugs, (goal, is_part));
+        has_measured_whole |= !is_part && measured.is_ok();
+        let measured = match measured {
             Ok(Some(measured)) => measured,
             Ok(None) => {
                 if bench.steps.last().is_some_and(|it| it.tally.failed > 0) {
@@ -99,7 +102,8 @@ pub(super) fn choose(
             // A fault may name a node that only an earlier one adds.
             Err(Stop::Failed(Failure::Input(_))) if is_part => continue,
             Err(Stop::Budget) if origin == Origin::Diagnosis => continue,
-            Err(Stop::Budget) if bench.player.runs() > 0 => return Ok(best),
+            // A part that has passed once may fail less often than an original that was not measured.
+            Err(Stop::Budget) if bench.player.runs() > 0 => return Ok(best.filter(|_| has_measured_whole)),
             Err(stop) => return Err(stop),
         };
         // The original may fail more often than a part that has passed once.
@@ -134,15 +138,20 @@ pub(super) fn choose(
 #[cfg(test)]
 mod tests {
     use std::num::NonZeroU32;
+    use std::time::Duration;
 
     use super::*;
     use crate::config::configure;
     use crate::options::TestOptions;
-    use crate::shrink::confirm::tests::{Rate, WHOLE, bench};
+    use crate::shrink::confirm::tests::{HOURS, Rate, WHOLE, bench, bench_within};
     use crate::shrink::target::tests::target;
 
     /// The choices for 20 seeds between a repeated part and the original.
     fn choices(part: Origin, rate: Rate) -> Vec<Whole> {
+        choices_within(part, rate, HOURS)
+    }
+
+    fn choices_within(part: Origin, rate: Rate, budget: Duration) -> Vec<Whole> {
         let test = configure(TestOptions::from_command(WHOLE).unwrap()).unwrap();
         let whole = Setup::new(&test, test.schedule.clone());
         let candidates = [
@@ -151,7 +160,11 @@ mod tests {
         ];
         let bugs = [Bug::Shown(vec![target("log", "lost-write")])];
         (0..20)
-            .filter_map(|seed| choose(&candidates, &bugs, &mut bench(rate, seed)).ok().flatten())
+            .filter_map(|seed| {
+                choose(&candidates, &bugs, &mut bench_within(rate, seed, budget))
+                    .ok()
+                    .flatten()
+            })
             .collect()
     }
 
@@ -199,5 +212,15 @@ mod tests {
                 .iter()
                 .any(|it| it.measured.tally.failed < it.measured.tally.of)
         );
+    }
+
+    #[test]
+    fn the_end_of_the_budget_does_not_select_an_episode_that_has_passed() {
+        let rate: Rate = |setup| if setup.is_repeated() { 0.5 } else { 1.0 };
+        for seconds in (20..200).step_by(5) {
+            for it in choices_within(Origin::Episode, rate, Duration::from_secs(seconds)) {
+                assert_eq!(it.measured.tally.failed, it.measured.tally.of, "{seconds} s");
+            }
+        }
     }
 }
