@@ -29,6 +29,8 @@ pub(super) struct Observed {
     /// The limit of the runs whose memory faults had no visible effect. One run with an effect removes it.
     idle_memory: Option<Limit>,
     has_failed_allocation: bool,
+    /// For each starved run, the speed that it suggested.
+    starved: Vec<u32>,
 }
 
 fn has_recovered(results: &RunResults) -> bool {
@@ -103,6 +105,19 @@ impl Observed {
                 .entry(results.seed)
                 .or_insert((directory.to_owned(), reason.to_owned()));
         }
+    }
+
+    /// Counts a starved run, which suggests this speed instead.
+    pub(super) fn add_starved(&mut self, speed: u32) {
+        self.starved.push(speed);
+    }
+
+    /// A possible cause of missing evidence.
+    pub(super) fn starvation(&self) -> Option<Limit> {
+        let advice = format!("use --speed {}", self.starved.iter().min()?);
+        let runs = output::plural(self.starved.len() as u64, "run");
+        let detail = format!("{runs} did not count toward a pass, because the speed could not be sustained");
+        Some(Limit::of_run("starved-runs", detail, Some(advice)))
     }
 
     fn limits(&self) -> impl Iterator<Item = Limit> {
@@ -342,5 +357,17 @@ mod tests {
         assert_eq!(limits_after(FaultKind::Kill, false), 1);
         assert_eq!(limits_after(FaultKind::Memory, false), 0);
         assert_eq!(limits_after(FaultKind::Memory, true), 0);
+    }
+
+    #[test]
+    fn starved_runs_are_a_limit_with_the_lowest_suggested_speed() {
+        let mut observed = Observed::default();
+        observed.add_starved(4);
+        observed.add_starved(2);
+        let sentence = observed.starvation().unwrap().sentence();
+        assert!(
+            sentence.starts_with("2 runs") && sentence.ends_with("use --speed 2"),
+            "{sentence}"
+        );
     }
 }
