@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::assessment::{Assessment, Gap, Limit};
+use splitbrain_reports::assessment::{Assessment, Gap, Limit, Warning};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::record::Record;
@@ -75,7 +75,15 @@ impl Observed {
             self.stalled
                 .insert(results.seed, (directory.to_owned(), results.reason.clone()));
         } else if has_worked(results) && !results.interrupted && results.assessment.errors.is_empty() {
-            self.stalled.remove(&results.seed);
+            let Some((run, reason)) = self.stalled.remove(&results.seed) else {
+                return;
+            };
+            // The cause may be a race instead of the busy host.
+            let detail =
+                format!("a cluster recovered only when its run was repeated alone; at first, {reason}");
+            let mut observation = Assessment::default();
+            observation.warnings.push(Warning::new("stalled", detail));
+            self.all.absorb(&observation, &run);
         }
     }
 
@@ -294,7 +302,7 @@ mod tests {
         );
         assert_eq!(
             exit_after(&[run(1, true), run(1, false)]),
-            (Exit::Pass, Vec::new())
+            (Exit::Pass, vec!["0".into()])
         );
     }
 
