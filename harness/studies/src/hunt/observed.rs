@@ -23,6 +23,8 @@ pub(super) struct Observed {
     stalled: BTreeMap<u64, (PathBuf, String)>,
     /// The first run in which a node exited after the faults began, and its gap. No other run closes it.
     late_exit: Option<(PathBuf, Gap)>,
+    /// The first run that recorded a history, but ended without results.
+    unchecked: Option<PathBuf>,
     interrupted_runs: u64,
     /// The runs that abandoned their schedule, but then recovered.
     slow_recoveries: u64,
@@ -115,6 +117,11 @@ impl Observed {
         }
     }
 
+    /// Opens a gap for a run whose history was never checked.
+    pub(super) fn add_unchecked(&mut self, directory: &Path) {
+        self.unchecked.get_or_insert_with(|| directory.to_owned());
+    }
+
     /// Counts a starved run, which suggests this speed instead.
     pub(super) fn add_starved(&mut self, speed: u32) {
         self.starved.push(speed);
@@ -160,6 +167,7 @@ impl Observed {
             .runs()
             .chain(self.stalled.values().map(|(run, _)| run.as_path()))
             .chain(self.late_exit.iter().map(|(run, _)| run.as_path()))
+            .chain(self.unchecked.as_deref())
     }
 
     /// The assessment of the hunt that has this record.
@@ -173,11 +181,20 @@ impl Observed {
                 Some("hunt again with --jobs 1 on an idle host".to_owned()),
             )
         });
+        let unchecked = self.unchecked.as_ref().map(|run| {
+            let advice = "fix its error, and hunt again";
+            let detail = format!(
+                "The history of the run {} was not checked; {advice}.",
+                run.display()
+            );
+            Gap::new("history-checked", detail, Some(advice.to_owned()))
+        });
         let missing = record.evidence_gap().filter(|_| record.found.is_none());
         assessment.gaps.extend(
             missing
                 .into_iter()
                 .chain(stalled)
+                .chain(unchecked)
                 .chain(self.late_exit.iter().map(|(_, gap)| gap.clone())),
         );
         assessment
@@ -377,5 +394,17 @@ mod tests {
             sentence.starts_with("2 runs") && sentence.ends_with("use --speed 2"),
             "{sentence}"
         );
+    }
+
+    #[test]
+    fn an_unchecked_history_prevents_a_pass_and_is_kept() {
+        let mut observed = Observed::default();
+        observed.add_unchecked(Path::new("run"));
+        let record = Record {
+            runs: 1,
+            ..Record::default()
+        };
+        assert_eq!(exit(&observed.assessment(&record)), Exit::Unknown);
+        assert_eq!(Vec::from_iter(observed.runs()), [Path::new("run")]);
     }
 }

@@ -9,7 +9,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 use super::{REFUSED_MAX, Search, TRIED};
 use crate::executor::capacity::children_cpu_seconds;
 use crate::executor::child::last_lines;
-use crate::executor::retention::{prune, remove};
+use crate::executor::retention::{prune, remove, runs_in};
 use crate::executor::stalls::has_worked;
 use crate::executor::{Finished, Stored};
 use crate::exit::Exit;
@@ -75,7 +75,11 @@ impl Search<'_> {
             }
             if !is_refused {
                 let reason = format!("a run ended without results, {}: {message}", output.status);
-                self.note_failed(&reason, self.directory);
+                let suffix = format!("-{}", trial.seed);
+                let mut runs = runs_in(&self.directory.join(TRIED)).into_iter();
+                let run = runs.find(|it| it.to_string_lossy().ends_with(&suffix) && has_history(it));
+                run.iter().for_each(|run| self.observed.add_unchecked(run));
+                self.note_failed(&reason, run.as_deref().unwrap_or(self.directory));
             }
             return Ok(false);
         };
@@ -275,6 +279,10 @@ fn failovers_under_faults(results: &RunResults) -> u64 {
     // Faults that name their nodes have no such condition. Only a failover during its fault has a duration.
     let has_one = condition.map_or(results.failover_ms.is_some(), |it| it.met);
     results.failovers.filter(|_| has_one).unwrap_or(0)
+}
+
+fn has_history(run: &Path) -> bool {
+    RunFolder::open(run).is_ok_and(|run| run.history().metadata().is_ok_and(|it| it.len() > 0))
 }
 
 /// Whether most requests timed out, although no fault was ever injected.
