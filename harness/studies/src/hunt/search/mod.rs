@@ -136,7 +136,7 @@ pub(super) struct Search<'a> {
     pub(super) effort: Effort,
     /// Whether a pass needs runs with faults. The user may have selected only a strategy without them.
     needs_faults: bool,
-    /// The first run that ended without the evidence for a pass.
+    /// The last run that ended without the evidence for a pass.
     pub(super) incomplete: Option<PathBuf>,
     budget: Duration,
     /// Once the remaining runs were interrupted for exceeding it, those whose recovery was overdue then.

@@ -198,8 +198,11 @@ impl Search<'_> {
                     self.discard(&run);
                 }
             }
-            RunVerdict::Unknown if !is_complete && !was_interrupted && self.incomplete.is_none() => {
-                self.incomplete = Some(run);
+            RunVerdict::Unknown if !is_complete && !was_interrupted => {
+                // The summary describes the last one.
+                if let Some(earlier) = self.incomplete.replace(run) {
+                    self.discard(&earlier);
+                }
             }
             // `Untested` reports the gaps that no other run closes.
             _ => self.discard(&run),
