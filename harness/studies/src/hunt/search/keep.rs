@@ -46,6 +46,7 @@ impl Search<'_> {
         let mut build = Build::default();
         build.label = Some("hunt".to_owned());
         let mut bugs = Occurrence::all(&results);
+        let all_bugs = bugs.len();
         let mut variant = None;
         for (at, known) in self.findings.iter_mut().enumerate() {
             let before = bugs.len();
@@ -70,8 +71,13 @@ impl Search<'_> {
             }
         }
         let faults: Faults = bugs.iter().flat_map(|bug| bug.suspects.clone()).collect();
+        let mut found = describe(&results, run, trial.strategy.clone());
+        // The run's own title may name a bug that is already known.
+        if let Some(new) = bugs.first().filter(|_| bugs.len() < all_bugs) {
+            (found.what, found.reason) = (new.symptom.to_string(), new.summary.clone());
+        }
         let mut finding = Finding {
-            found: describe(&results, run, trial.strategy.clone()),
+            found,
             workload: trial.workload().unwrap_or_default().to_owned(),
             faults: Vec::from_iter(faults),
             after_seconds: self.executor.elapsed().as_secs_f64(),
