@@ -205,7 +205,15 @@ fn look(
     });
     let whole = match measured {
         Ok(Some(whole)) => whole,
-        Ok(None) => return Ok(never_again(stored, folder, &bench)),
+        Ok(None) => return Ok(give_up(too_rare(stored, &bench), folder, &bench)),
+        Err(Stop::Budget) if bench.player.runs() > 0 => {
+            let text = format!(
+                "--budget {} ended before it was known how often {} fails\n  to fix it: shrink it again, with a larger --budget",
+                options.budget(stored),
+                stored.path.display()
+            );
+            return Ok(give_up(text, folder, &bench));
+        }
         Err(Stop::Signal(exit)) => {
             bench.progress.finish();
             tidy(folder);
@@ -338,14 +346,13 @@ fn measure(
     start::choose(&start::candidates(stored, options.same_nodes), &bugs, bench)
 }
 
-/// Says that there is nothing to go by.
-fn never_again(stored: &Stored, folder: &Path, bench: &Bench) -> Exit {
-    bench.progress.finish();
+/// The message for a run that fails too rarely to be shrunk.
+fn too_rare(stored: &Stored, bench: &Bench) -> String {
     let (path, runs) = (
         stored.path.display(),
         output::plural(bench.player.runs().into(), "run"),
     );
-    let mut text = match bench.steps.iter().map(|step| step.tally.failed).sum::<u32>() {
+    match bench.steps.iter().map(|step| step.tally.failed).sum::<u32>() {
         0 => format!(
             "{path} did not fail again in {runs}: it cannot be shrunk\n  to fix it: see how often it fails with \
              `splitbrain repro {path} --runs 20`"
@@ -354,7 +361,12 @@ fn never_again(stored: &Stored, folder: &Path, bench: &Bench) -> Exit {
             "parts of {path} failed in {failed} of {runs}, which is too few to shrink it\n  to fix it: shrink \
              it again, with a larger --budget if that has ended"
         ),
-    };
+    }
+}
+
+/// Ends without a result, and lists the other failures that were seen.
+fn give_up(mut text: String, folder: &Path, bench: &Bench) -> Exit {
+    bench.progress.finish();
     for other in &bench.others {
         text += &format!(
             "\nanother failure, kept: {}: {}",

@@ -103,7 +103,7 @@ pub(super) fn choose(
             Err(Stop::Failed(Failure::Input(_))) if is_part => continue,
             Err(Stop::Budget) if origin == Origin::Diagnosis => continue,
             // A part that has passed once may fail less often than an original that was not measured.
-            Err(Stop::Budget) if bench.player.runs() > 0 => return Ok(best.filter(|_| has_measured_whole)),
+            Err(Stop::Budget) if has_measured_whole => return Ok(best),
             Err(stop) => return Err(stop),
         };
         // The original may fail more often than a part that has passed once.
