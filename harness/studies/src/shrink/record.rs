@@ -157,7 +157,9 @@ impl End {
         match self {
             Self::Minimal => "no smaller run fails",
             Self::Rounds => "it may be possible to shrink it slightly further",
-            Self::Budget => "the budget does not allow more runs; a larger --budget may shrink it further",
+            Self::Budget => {
+                "the rest of the budget is too short to try and confirm a smaller run; a larger --budget may shrink it further"
+            }
             Self::Interrupted => "it was interrupted; it may be possible to shrink it further",
             Self::Failed => "the host failed; it may be possible to shrink it further",
         }
