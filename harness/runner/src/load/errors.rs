@@ -66,7 +66,10 @@ impl UpdateErrors {
 impl Errors {
     /// Records the error of a request.
     pub(super) fn report(&self, request: &Request, now_ns: u64, completion: &Completion) {
-        self.log(request, now_ns, &completion.text);
+        match completion.error.filter(|_| completion.text.is_empty()) {
+            Some(code) => self.log(request, now_ns, &code.to_string()),
+            None => self.log(request, now_ns, &completion.text),
+        }
         // The driver produced this message, not the server.
         if !is_unanswered(completion.error) {
             self.keep(request, || {
