@@ -119,7 +119,7 @@ impl Acceleration {
             )
         };
         condition(
-            "speed-sustained",
+            super::evidence::SPEED_SUSTAINED,
             &format!("at speed {speed}, {}", delay(self.delay_ms)),
             problem.as_slice(),
             advice,

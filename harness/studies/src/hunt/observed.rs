@@ -31,8 +31,6 @@ pub(super) struct Observed {
     /// The limit of the runs whose memory faults had no visible effect. One run with an effect removes it.
     idle_memory: Option<Limit>,
     has_failed_allocation: bool,
-    /// For each starved run, the speed that it suggested.
-    starved: Vec<u32>,
 }
 
 fn has_recovered(results: &RunResults) -> bool {
@@ -120,19 +118,6 @@ impl Observed {
     /// Opens a gap for a run whose history was never checked.
     pub(super) fn add_unchecked(&mut self, directory: &Path) {
         self.unchecked.get_or_insert_with(|| directory.to_owned());
-    }
-
-    /// Counts a starved run, which suggests this speed instead.
-    pub(super) fn add_starved(&mut self, speed: u32) {
-        self.starved.push(speed);
-    }
-
-    /// A possible cause of missing evidence.
-    pub(super) fn starvation(&self) -> Option<Limit> {
-        let advice = format!("use --speed {}", self.starved.iter().min()?);
-        let runs = output::plural(self.starved.len() as u64, "run");
-        let detail = format!("{runs} did not count toward a pass, because the speed could not be sustained");
-        Some(Limit::of_run("starved-runs", detail, Some(advice)))
     }
 
     fn limits(&self) -> impl Iterator<Item = Limit> {
@@ -382,18 +367,6 @@ mod tests {
         assert_eq!(limits_after(FaultKind::Kill, false), 1);
         assert_eq!(limits_after(FaultKind::Memory, false), 0);
         assert_eq!(limits_after(FaultKind::Memory, true), 0);
-    }
-
-    #[test]
-    fn starved_runs_are_a_limit_with_the_lowest_suggested_speed() {
-        let mut observed = Observed::default();
-        observed.add_starved(4);
-        observed.add_starved(2);
-        let sentence = observed.starvation().unwrap().sentence();
-        assert!(
-            sentence.starts_with("2 runs") && sentence.ends_with("use --speed 2"),
-            "{sentence}"
-        );
     }
 
     #[test]

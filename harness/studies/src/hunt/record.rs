@@ -14,7 +14,7 @@ use super::crash_points::{self, CrashPoint};
 use super::effort::FAULTS_TESTED;
 use crate::executor::status::roughly;
 use crate::output::{self, wrap};
-use crate::verdict::evidence::{AT_THE_END, FINAL_READS, SERVED_AT_THE_END, SUITE};
+use crate::verdict::evidence::{AT_THE_END, FINAL_READS, SERVED_AT_THE_END, SPEED_SUSTAINED, SUITE};
 
 const NO_FAILOVER: &str = "No failover happened during a fault. Raise --budget, or give the system's failover time with --failover-time.";
 
@@ -169,7 +169,9 @@ impl Record {
             .gaps
             .iter()
             .find(|gap| SERVED_AT_THE_END.contains(&gap.name.as_str()));
-        let unmet = at_end().find(|condition| !condition.met).map(|it| &it.detail);
+        // Starvation may explain the other conditions.
+        let speed = results.evidence.iter().filter(|it| it.name == SPEED_SUSTAINED);
+        let unmet = speed.chain(at_end()).find(|it| !it.met).map(|it| &it.detail);
         if let Some(unmet) = unmet.or(unserved.map(|gap| &gap.detail)) {
             self.incomplete_runs += 1;
             self.last_unmet = Some(unmet.clone());
@@ -398,5 +400,27 @@ mod tests {
         assert!(text(0.0, true).ends_with(
             "; hardly any observation is new.\nThe simulator searched as well, and found nothing.\n"
         ));
+    }
+
+    #[test]
+    fn a_starved_run_is_not_complete() {
+        let gap = |is_sustained: bool| {
+            let evidence = serde_json::json!([
+                {"name": FINAL_READS, "met": true, "required": true, "detail": ""},
+                {"name": SPEED_SUSTAINED, "met": is_sustained, "required": true, "detail": "use --speed 4"},
+            ]);
+            let results = RunResults {
+                evidence: serde_json::from_value(evidence).unwrap(),
+                ..RunResults::default()
+            };
+            let mut record = Record {
+                runs: 1,
+                ..Record::default()
+            };
+            assert_eq!(record.weigh_evidence(&results), is_sustained);
+            record.missing_evidence()
+        };
+        assert_eq!(gap(true), None);
+        assert!(gap(false).unwrap().contains("use --speed 4"));
     }
 }

@@ -66,6 +66,9 @@ pub fn lasting_identity(limit: &Limit) -> Option<(&str, Option<&str>)> {
         .then_some((name, limit.advice.as_deref()))
 }
 
+/// The condition that an accelerated run was not starved.
+pub const SPEED_SUSTAINED: &str = "speed-sustained";
+
 /// The condition that faults reached running nodes.
 pub const TARGETS_RUNNING: &str = "targets-running";
 /// How that condition describes a node that exited during the faults instead of before them.

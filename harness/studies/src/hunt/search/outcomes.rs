@@ -112,16 +112,16 @@ impl Search<'_> {
         let is_overdue = self.overdue.as_ref().is_some_and(|runs| runs.contains(&run));
         self.observed.add_ending(results, &run, is_overdue);
         let has_lost_service = results.assessment.findings.iter().any(is_lost_service);
-        let lower_speed = stored.acceleration.as_ref().and_then(|it| it.suggested_speed);
-        lower_speed.inspect(|speed| self.observed.add_starved(*speed));
-        let is_starved = lower_speed.is_some();
-        let is_evidence = is_complete && !is_starved;
-        let is_effective = is_evidence && is_checked && !has_lost_service;
+        let is_effective = is_complete && is_checked && !has_lost_service;
         self.effort
             .add(&trial.strategy, child.duration, results, is_effective);
         self.field.untested.learn(results, trial.workload(), is_effective);
         self.stalls.learn(&fitted, results);
-        // A starved run fails its requests at any rate.
+        // A starved accelerated run fails its requests at any rate.
+        let is_starved = stored
+            .acceleration
+            .as_ref()
+            .is_some_and(|it| it.suggested_speed.is_some());
         if let Some(rate) =
             throttle::rate(&fitted, &self.field).filter(|_| !results.interrupted && !is_starved)
         {
@@ -144,7 +144,7 @@ impl Search<'_> {
                 .pairs
                 .learn((&trial, &self.field), faults, &roles, lines);
         }
-        (self.generator.steps).learn(&fitted, faults, is_evidence, &mut self.corpus.combinations);
+        (self.generator.steps).learn(&fitted, faults, is_complete, &mut self.corpus.combinations);
         if self.field.learn_syncs(faults, &file_events) {
             output::note(
                 "note: the nodes do not sync their files under load, so faults no longer wait for a sync",
@@ -152,7 +152,7 @@ impl Search<'_> {
         }
         let is_systematic = self
             .crash_points
-            .learn(trial.seed, faults, &file_events, is_evidence);
+            .learn(trial.seed, faults, &file_events, is_complete);
         if is_systematic {
             self.crash_points.cpu_seconds += cpu_seconds;
             self.field.election_steps = self.crash_points.election_steps();

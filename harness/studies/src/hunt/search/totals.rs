@@ -95,9 +95,6 @@ impl Search<'_> {
         if record.found.is_none() && record.missing_evidence().is_none() {
             assessment.gaps.extend(self.field.untested.gaps());
         }
-        if record.found.is_none() && !assessment.gaps.is_empty() {
-            assessment.limits.extend(self.observed.starvation());
-        }
         if record.found.is_none() && !self.only_surveys {
             assessment.limits.extend(self.crash_points.limit());
         }
