@@ -95,7 +95,8 @@ impl Governor {
         } else {
             self.speed
         };
-        self.speed = next.clamp(1, *limit);
+        // A starved run does not count toward a pass, whatever starved it.
+        self.speed = next.min(run.suggested_speed.unwrap_or(next)).clamp(1, *limit);
     }
 }
 
@@ -140,5 +141,16 @@ mod tests {
         assert_eq!(after(None, 0.01, Some(2), 30), 2);
         assert_eq!(after(None, 0.01, None, 1), 1);
         assert_eq!(after(Some(7), 1.0, Some(2), 1), 7);
+    }
+
+    #[test]
+    fn a_starved_run_beside_others_lowers_the_speed_but_not_its_limit() {
+        let run = serde_json::json!({"speed": 8, "cpus": 0.5, "delay_ms": 20, "suggested_speed": 4});
+        let mut governor = Governor {
+            speed: 8,
+            limit: Some(SPEED_MAX),
+        };
+        governor.learn(&serde_json::from_value(run).unwrap(), 2);
+        assert_eq!((governor.speed, governor.limit), (4, Some(SPEED_MAX)));
     }
 }
