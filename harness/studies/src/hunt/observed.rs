@@ -75,7 +75,8 @@ impl Observed {
             self.stalled
                 .insert(results.seed, (directory.to_owned(), results.reason.clone()));
         } else if has_worked(results) && !results.interrupted && results.assessment.errors.is_empty() {
-            let Some((run, reason)) = self.stalled.remove(&results.seed) else {
+            let stalled = self.stalled.remove(&results.seed);
+            let Some((run, reason)) = stalled.filter(|_| results.assessment.findings.is_empty()) else {
                 return;
             };
             // The cause may be a race instead of the busy host.
