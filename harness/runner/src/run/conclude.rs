@@ -321,7 +321,11 @@ impl<'a> Conclusion<'a> {
         let mut gaps = findings::gaps(&results.claims, gaps, results.interrupted);
         // That the history was not read explains every other gap.
         if let Some(shortage) = &self.examined.shortage {
-            gaps = vec![Gap::new("history-checked", shortage, None)];
+            gaps = vec![Gap::new(
+                crate::verdict::evidence::HISTORY_CHECKED,
+                shortage,
+                None,
+            )];
         }
         (results.assessment.gaps, results.evidence) = (gaps, evidence);
         Ok(())

@@ -12,7 +12,8 @@ use crate::executor::stalls::{has_worked, is_stalled};
 use crate::exit::Exit;
 use crate::output;
 use crate::verdict::evidence::{
-    IDLE_MEMORY_FAULT, LATE_EXIT, RECOVERED, SERVED_AT_THE_END, TARGETS_RUNNING, lasting_identity,
+    HISTORY_CHECKED, IDLE_MEMORY_FAULT, LATE_EXIT, RECOVERED, SERVED_AT_THE_END, TARGETS_RUNNING,
+    lasting_identity,
 };
 
 /// The union of the findings and warnings of all runs, and the gaps that are still open.
@@ -23,7 +24,7 @@ pub(super) struct Observed {
     stalled: BTreeMap<u64, (PathBuf, String)>,
     /// The first run in which a node exited after the faults began, and its gap. No other run closes it.
     late_exit: Option<(PathBuf, Gap)>,
-    /// The first run that recorded a history, but ended without results.
+    /// The first run whose history was not checked.
     unchecked: Option<PathBuf>,
     interrupted_runs: u64,
     /// The runs that abandoned their schedule, but then recovered.
@@ -49,6 +50,9 @@ impl Observed {
             finding.mark_unconfirmed("no client had been served, so the system may be misconfigured");
         }
         self.all.absorb(&assessment, directory);
+        if assessment.gaps.iter().any(|it| it.name == HISTORY_CHECKED) {
+            self.add_unchecked(directory);
+        }
         for limit in &assessment.limits {
             let identity = lasting_identity(limit);
             if identity.is_some() && self.all.limits.iter().all(|it| lasting_identity(it) != identity) {
@@ -168,12 +172,12 @@ impl Observed {
             )
         });
         let unchecked = self.unchecked.as_ref().map(|run| {
-            let advice = "fix its error, and hunt again";
+            let advice = "check it with `splitbrain check`, or hunt again with fewer --jobs";
             let detail = format!(
                 "The history of the run {} was not checked; {advice}.",
                 run.display()
             );
-            Gap::new("history-checked", detail, Some(advice.to_owned()))
+            Gap::new(HISTORY_CHECKED, detail, Some(advice.to_owned()))
         });
         let missing = record.evidence_gap().filter(|_| record.found.is_none());
         assessment.gaps.extend(
@@ -373,7 +377,12 @@ mod tests {
     #[test]
     fn an_unchecked_history_prevents_a_pass_and_is_kept() {
         let mut observed = Observed::default();
-        observed.add_unchecked(Path::new("run"));
+        let mut results = samples::run(&[]);
+        results
+            .assessment
+            .gaps
+            .push(Gap::new(HISTORY_CHECKED, String::new(), None));
+        observed.add(&results, Path::new("run"));
         let record = Record {
             runs: 1,
             ..Record::default()

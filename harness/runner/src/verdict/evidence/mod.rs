@@ -69,6 +69,9 @@ pub fn lasting_identity(limit: &Limit) -> Option<(&str, Option<&str>)> {
 /// The condition that an accelerated run was not starved.
 pub const SPEED_SUSTAINED: &str = "speed-sustained";
 
+/// The gap of a run that lacked the resources to check its history.
+pub const HISTORY_CHECKED: &str = "history-checked";
+
 /// The condition that faults reached running nodes.
 pub const TARGETS_RUNNING: &str = "targets-running";
 /// How that condition describes a node that exited during the faults instead of before them.

@@ -1,7 +1,8 @@
 //! What a hunt learns from each finished run.
 
-use std::fs;
-use std::path::Path;
+use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader};
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
@@ -9,7 +10,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 use super::{REFUSED_MAX, Search, TRIED};
 use crate::executor::capacity::children_cpu_seconds;
 use crate::executor::child::last_lines;
-use crate::executor::retention::{prune, remove, runs_in};
+use crate::executor::retention::{prune, remove, results_in, runs_in};
 use crate::executor::stalls::has_worked;
 use crate::executor::{Finished, Stored};
 use crate::exit::Exit;
@@ -60,6 +61,8 @@ impl Search<'_> {
             .observe(self.pacing.failover_time().map(|time| time.0));
         let Some(stored) = stored else {
             self.crash_points.learn(trial.seed, &[], &[], false);
+            let unchecked = unchecked_run(&self.directory.join(TRIED), trial.seed);
+            unchecked.iter().for_each(|run| self.observed.add_unchecked(run));
             if child.was_interrupted {
                 return Ok(false);
             }
@@ -75,11 +78,7 @@ impl Search<'_> {
             }
             if !is_refused {
                 let reason = format!("a run ended without results, {}: {message}", output.status);
-                let suffix = format!("-{}", trial.seed);
-                let mut runs = runs_in(&self.directory.join(TRIED)).into_iter();
-                let run = runs.find(|it| it.to_string_lossy().ends_with(&suffix) && has_history(it));
-                run.iter().for_each(|run| self.observed.add_unchecked(run));
-                self.note_failed(&reason, run.as_deref().unwrap_or(self.directory));
+                self.note_failed(&reason, unchecked.as_deref().unwrap_or(self.directory));
             }
             return Ok(false);
         };
@@ -284,8 +283,15 @@ fn failovers_under_faults(results: &RunResults) -> u64 {
     results.failovers.filter(|_| has_one).unwrap_or(0)
 }
 
-fn has_history(run: &Path) -> bool {
-    RunFolder::open(run).is_ok_and(|run| run.history().metadata().is_ok_and(|it| it.len() > 0))
+/// The last run with this seed, if it has recorded an operation but has no results. A repetition shares the seed.
+fn unchecked_run(store: &Path, seed: u64) -> Option<PathBuf> {
+    let suffix = format!("-{seed}");
+    let runs = runs_in(store).into_iter();
+    let run = runs.filter(|it| it.to_string_lossy().ends_with(&suffix)).max()?;
+    let history = File::open(RunFolder::open(&run).ok()?.history()).ok()?;
+    // The first line is a header.
+    let has_operation = BufReader::new(history).lines().nth(1).is_some();
+    (has_operation && results_in(&run).is_none()).then_some(run)
 }
 
 /// Whether most requests timed out, although no fault was ever injected.
@@ -335,5 +341,21 @@ mod tests {
         };
         assert_eq!([count(Some(true), None), count(None, Some(900.0))], [2, 2]);
         assert_eq!([count(Some(false), None), count(None, None)], [0, 0]);
+    }
+
+    #[test]
+    fn only_the_last_run_of_a_seed_with_an_operation_is_unchecked() {
+        let store = tempfile::tempdir().unwrap();
+        let create = |time, seed, history| {
+            let run = RunFolder::create(store.path(), "hunt", time, seed, &[]).unwrap();
+            fs::write(run.test_json(), "").unwrap();
+            fs::write(run.history(), history).unwrap();
+            run.path().to_owned()
+        };
+        create("1", 7, "header\noperation\n");
+        let repetition = create("2", 7, "header\noperation\n");
+        create("3", 17, "header\n");
+        let found = [7, 17, 8].map(|seed| unchecked_run(store.path(), seed));
+        assert_eq!(found, [Some(repetition), None, None]);
     }
 }
