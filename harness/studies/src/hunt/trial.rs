@@ -65,18 +65,20 @@ impl Trial {
     pub(super) fn limit_waits(&mut self, limit_ms: u64) {
         let mut waits_ms = 0;
         let fits = |fault: &&ScheduledFault| {
-            let is_first = waits_ms == 0;
             let awaited = fault.triggers().filter(|it| it.event != EventKind::Now);
-            // The first trigger and those with `each` have longer limits, which at most one of them reaches.
-            let usual_ms = |(place, it): (usize, &Trigger)| match it.awaits_each() || is_first && place == 0 {
-                true => it.wait_ms() / RECOVERY_PHASES,
-                false => it.wait_ms(),
-            };
-            waits_ms += awaited.enumerate().map(usual_ms).sum::<u64>() / 2;
+            // At most one with `each` takes all its time.
+            let usual_ms = |it: &Trigger| it.wait_ms() / if it.awaits_each() { RECOVERY_PHASES } else { 1 };
+            waits_ms += awaited.map(usual_ms).sum::<u64>() / 2;
             waits_ms == 0 || fault.stop_ms + waits_ms <= limit_ms
         };
         let events = &mut self.schedule.events;
-        events.truncate(events.iter().take_while(fits).count().max(first_episode(events)));
+        // A composed episode may contain a rest.
+        let first = match &self.planned[..] {
+            [] => first_episode(events),
+            [_] => events.len(),
+            [_, second, ..] => second.first,
+        };
+        events.truncate(events.iter().take_while(fits).count().max(first));
     }
 
     /// The arguments of `run` for it, beside those that all runs of the search have. Its faults go to `faults`.
