@@ -214,7 +214,11 @@ impl Generator {
         let workload = self.first.pop().unwrap_or_else(|| field.workload(random));
         let mut kinds = field.swarm(random);
         // The first runs must be short, and each replacement of a server extends a run until it is complete.
-        if is_first && kinds.len() > 1 {
+        let is_requested = field
+            .untested
+            .requested_kinds()
+            .any(|it| it == FaultKind::Membership);
+        if is_first && !is_requested && kinds.len() > 1 {
             kinds.retain(|kind| *kind != FaultKind::Membership);
         }
         let (mut nodes, observers) = field.cluster(&kinds, random);
