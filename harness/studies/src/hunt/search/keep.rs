@@ -74,7 +74,7 @@ impl Search<'_> {
         let mut found = describe(&results, run, trial.strategy.clone());
         // The run's own title may name a bug that is already known.
         if let Some(new) = bugs.first().filter(|_| bugs.len() < all_bugs) {
-            (found.what, found.reason) = (new.symptom.to_string(), new.summary.clone());
+            (found.what, found.reason) = (new.title(), new.summary.clone());
         }
         let mut finding = Finding {
             found,
