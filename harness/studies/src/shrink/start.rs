@@ -104,7 +104,10 @@ pub(super) fn choose(
             Err(Stop::Budget) if origin == Origin::Diagnosis => continue,
             // A part that has passed once may fail less often than an original that was not measured.
             Err(Stop::Budget) if has_measured_whole => return Ok(best),
-            Err(stop) => return Err(stop),
+            Err(stop) => {
+                best.inspect(|it| remove(&it.measured.best.folder));
+                return Err(stop);
+            }
         };
         // The original may fail more often than a part that has passed once.
         let is_enough = match is_part {
