@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::{Assessment, Gap, Limit, Warning};
-use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use super::record::Record;
 use crate::executor::stalls::{has_worked, is_stalled};
@@ -86,10 +86,26 @@ impl Observed {
             // The cause may be a race instead of the busy host.
             let detail =
                 format!("a cluster recovered only when its run was repeated alone; at first, {reason}");
-            let mut observation = Assessment::default();
-            observation.warnings.push(Warning::new("stalled", detail));
-            self.all.absorb(&observation, &run);
+            self.warn(Warning::new("stalled", detail), &run);
         }
+    }
+
+    /// Warns if a complete run has an undecided claim. Violations are often the histories that take a checker longest.
+    pub(super) fn add_complete(&mut self, results: &RunResults, directory: &Path) {
+        let undecided = results
+            .claims
+            .iter()
+            .find(|it| it.verdict == ClaimVerdict::Unknown);
+        if let Some(claim) = undecided.filter(|_| results.assessment.findings.is_empty()) {
+            let detail = format!("{} was not decided in a run: {}", claim.read_mode, claim.reason);
+            self.warn(Warning::new("undecided", detail), directory);
+        }
+    }
+
+    fn warn(&mut self, warning: Warning, directory: &Path) {
+        let mut observation = Assessment::default();
+        observation.warnings.push(warning);
+        self.all.absorb(&observation, directory);
     }
 
     /// Counts a run that ended early. It opens a gap if its cluster was slow to serve again, and was not seen to recover.
@@ -389,5 +405,20 @@ mod tests {
         };
         assert_eq!(exit(&observed.assessment(&record)), Exit::Unknown);
         assert_eq!(Vec::from_iter(observed.runs()), [Path::new("run")]);
+    }
+
+    #[test]
+    fn a_complete_run_with_an_undecided_claim_is_kept() {
+        let mut observed = Observed::default();
+        for (verdict, run) in [
+            (ClaimVerdict::Valid, "decided"),
+            (ClaimVerdict::Unknown, "undecided"),
+        ] {
+            let mut results = samples::run(&samples::findings()[..1]);
+            results.assessment.findings.clear();
+            results.claims[0].verdict = verdict;
+            observed.add_complete(&results, Path::new(run));
+        }
+        assert_eq!(Vec::from_iter(observed.runs()), [Path::new("undecided")]);
     }
 }

@@ -108,6 +108,9 @@ impl Search<'_> {
             *failovers += failovers_under_faults(results);
         }
         let is_complete = !results.interrupted && self.record.weigh_evidence(results);
+        if is_complete {
+            self.observed.add_complete(results, &run);
+        }
         let is_overdue = self.overdue.as_ref().is_some_and(|runs| runs.contains(&run));
         self.observed.add_ending(results, &run, is_overdue);
         let has_lost_service = results.assessment.findings.iter().any(is_lost_service);
