@@ -9,7 +9,7 @@ use super::episodes::Planned;
 use super::script::RECOVERY_PHASES;
 use crate::failure::Result;
 use crate::schedule_file;
-use crate::shrink::REST_MS;
+use crate::shrink::episode_spans;
 use crate::store::RunFolder;
 
 /// What a run has that may be varied.
@@ -106,15 +106,10 @@ impl Trial {
     }
 }
 
-/// The number of faults before the first rest.
+/// The number of faults in the first episode.
 fn first_episode(faults: &[ScheduledFault]) -> usize {
-    let mut end_ms = faults.first().map_or(0, |it| it.stop_ms);
-    let continues = |fault: &&ScheduledFault| {
-        let is_before_rest = fault.start_ms < end_ms + REST_MS;
-        end_ms = end_ms.max(fault.stop_ms);
-        is_before_rest
-    };
-    faults.iter().take_while(continues).count()
+    let next_ms = episode_spans(faults).get(1).map_or(u64::MAX, |span| span.start);
+    faults.iter().take_while(|fault| fault.start_ms < next_ms).count()
 }
 
 #[cfg(test)]
@@ -168,5 +163,25 @@ mod tests {
         };
         trial.limit_waits(30_000);
         assert_eq!(trial.schedule.events.len(), 2);
+    }
+
+    #[test]
+    fn the_first_episode_continues_after_a_rest_if_it_refers_back() {
+        let kept = |second_on| {
+            let kill = |(second, on): (u64, &str)| ScheduledFault {
+                at: Some(Box::new(Trigger::new(EventKind::Ack, on))),
+                ..ScheduledFault::new(
+                    FaultVariant::Kill(NodeSet::One),
+                    second * 1_000,
+                    second * 1_000 + 500,
+                    0,
+                )
+            };
+            let mut trial = Trial::default();
+            trial.schedule.events = [(1, "any"), (2, second_on), (3, "any")].map(kill).into();
+            trial.limit_waits(0);
+            trial.schedule.events.len()
+        };
+        assert_eq!([kept("any"), kept("previous")], [1, 2]);
     }
 }

@@ -57,25 +57,29 @@ fn refers_back(fault: &ScheduledFault) -> bool {
         .any(|text| text.contains("previous") || text.contains("others"))
 }
 
-/// The positions of the faults in the `wanted` episodes, where 0 is the last that begins by `at_ms`.
-fn last_episodes(schedule: &Schedule, at_ms: u64, wanted: Range<usize>) -> Vec<usize> {
-    let mut spans: Vec<_> = schedule
-        .events
-        .iter()
-        .map(|fault| (fault.start_ms, fault.stop_ms, refers_back(fault)))
-        .collect();
-    spans.sort_unstable();
-    let mut episodes: Vec<(u64, u64)> = Vec::new();
-    for (start_ms, stop_ms, continues) in spans {
-        match episodes.last_mut() {
-            Some((_, end_ms)) if continues || start_ms < *end_ms + REST_MS => *end_ms = stop_ms.max(*end_ms),
-            _ if start_ms <= at_ms => episodes.push((start_ms, stop_ms)),
-            _ => break,
+/// The times of each episode, in milliseconds and in order.
+pub(crate) fn episode_spans(faults: &[ScheduledFault]) -> Vec<Range<u64>> {
+    let mut faults = Vec::from_iter(faults);
+    faults.sort_by_key(|fault| (fault.start_ms, fault.stop_ms));
+    let mut spans: Vec<Range<u64>> = Vec::new();
+    for fault in faults {
+        match spans.last_mut() {
+            Some(span) if refers_back(fault) || fault.start_ms < span.end + REST_MS => {
+                span.end = span.end.max(fault.stop_ms);
+            }
+            _ => spans.push(fault.start_ms..fault.stop_ms),
         }
     }
+    spans
+}
+
+/// The positions of the faults in the `wanted` episodes, where 0 is the last that begins by `at_ms`.
+fn last_episodes(schedule: &Schedule, at_ms: u64, wanted: Range<usize>) -> Vec<usize> {
+    let mut episodes = episode_spans(&schedule.events);
+    episodes.retain(|span| span.start <= at_ms);
     let is_kept = |place: &usize| {
         let mut kept = episodes.iter().rev().take(wanted.end).skip(wanted.start);
-        kept.any(|(from_ms, to_ms)| (from_ms..to_ms).contains(&&schedule.events[*place].start_ms))
+        kept.any(|span| span.contains(&schedule.events[*place].start_ms))
     };
     (0..schedule.events.len()).filter(is_kept).collect()
 }

@@ -41,7 +41,7 @@ use clap::Args;
 
 use self::bug::Bug;
 pub(crate) use self::bug::{has_same_error, is_lost_service};
-pub(crate) use self::episodes::REST_MS;
+pub(crate) use self::episodes::{REST_MS, episode_spans};
 use self::leave::{Found, leave};
 use self::measure::Measured;
 use self::player::{Player, Stop};
