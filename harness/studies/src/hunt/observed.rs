@@ -16,6 +16,9 @@ use crate::verdict::evidence::{
     lasting_identity,
 };
 
+/// The most runs that are kept for one observation.
+const KEPT_MAX: usize = 5;
+
 /// The union of the findings and warnings of all runs, and the gaps that are still open.
 #[derive(Default)]
 pub(super) struct Observed {
@@ -24,8 +27,8 @@ pub(super) struct Observed {
     stalled: BTreeMap<u64, (PathBuf, String)>,
     /// The first run in which a node exited after the faults began, and its gap. No other run closes it.
     late_exit: Option<(PathBuf, Gap)>,
-    /// The first run whose history was not checked.
-    unchecked: Option<PathBuf>,
+    /// By the name of their warning or gap, the runs that may contain a violation although they have no finding.
+    suspects: BTreeMap<String, Vec<PathBuf>>,
     interrupted_runs: u64,
     /// The runs that abandoned their schedule, but then recovered.
     slow_recoveries: u64,
@@ -103,6 +106,7 @@ impl Observed {
     }
 
     fn warn(&mut self, warning: Warning, directory: &Path) {
+        self.add_suspect(&warning.name, directory);
         let mut observation = Assessment::default();
         observation.warnings.push(warning);
         self.all.absorb(&observation, directory);
@@ -138,7 +142,28 @@ impl Observed {
 
     /// Opens a gap for a run whose history was never checked.
     pub(super) fn add_unchecked(&mut self, directory: &Path) {
-        self.unchecked.get_or_insert_with(|| directory.to_owned());
+        self.add_suspect(HISTORY_CHECKED, directory);
+    }
+
+    fn add_suspect(&mut self, name: &str, directory: &Path) {
+        let runs = self.suspects.entry(name.to_owned()).or_default();
+        if runs.iter().all(|run| run != directory) {
+            runs.push(directory.to_owned());
+        }
+    }
+
+    /// The warnings and gaps name only their first run, so these limits count all.
+    fn further_suspects(&self) -> impl Iterator<Item = Limit> {
+        let repeated = self.suspects.iter().filter(|(_, runs)| runs.len() > 1);
+        repeated.map(|(name, runs)| {
+            let kept = Vec::from_iter(runs.iter().take(KEPT_MAX).map(|run| run.display().to_string()));
+            let detail = format!(
+                "`{name}` was reported for {} runs, of which these are kept: {}",
+                runs.len(),
+                kept.join(", ")
+            );
+            Limit::of_run("further-runs", detail, None)
+        })
     }
 
     fn limits(&self) -> impl Iterator<Item = Limit> {
@@ -158,6 +183,13 @@ impl Observed {
     /// Records that a run has moved.
     pub(super) fn relocate(&mut self, from: &Path, to: &Path) {
         self.all.relocate(from, to);
+        let stalled = self.stalled.values_mut().map(|(run, _)| run);
+        for run in stalled
+            .chain(self.suspects.values_mut().flatten())
+            .filter(|run| *run == from)
+        {
+            to.clone_into(run);
+        }
     }
 
     /// Prints the findings and warnings of a hunt that ends with an error, and therefore has no summary.
@@ -169,11 +201,12 @@ impl Observed {
 
     /// The runs that hold evidence, and must therefore be kept.
     pub(super) fn runs(&self) -> impl Iterator<Item = &Path> {
+        let suspects = self.suspects.values().flat_map(|runs| runs.iter().take(KEPT_MAX));
         self.all
             .runs()
             .chain(self.stalled.values().map(|(run, _)| run.as_path()))
             .chain(self.late_exit.iter().map(|(run, _)| run.as_path()))
-            .chain(self.unchecked.as_deref())
+            .chain(suspects.map(PathBuf::as_path))
     }
 
     /// The assessment of the hunt that has this record.
@@ -187,14 +220,18 @@ impl Observed {
                 Some("hunt again with --jobs 1 on an idle host".to_owned()),
             )
         });
-        let unchecked = self.unchecked.as_ref().map(|run| {
-            let advice = "check it with `splitbrain check`, or hunt again with fewer --jobs";
-            let detail = format!(
-                "The history of the run {} was not checked; {advice}.",
-                run.display()
-            );
-            Gap::new(HISTORY_CHECKED, detail, Some(advice.to_owned()))
-        });
+        let unchecked = self
+            .suspects
+            .get(HISTORY_CHECKED)
+            .and_then(|runs| runs.first())
+            .map(|run| {
+                let advice = "check it with `splitbrain check`, or hunt again with fewer --jobs";
+                let detail = format!(
+                    "The history of the run {} was not checked; {advice}.",
+                    run.display()
+                );
+                Gap::new(HISTORY_CHECKED, detail, Some(advice.to_owned()))
+            });
         let missing = record.evidence_gap().filter(|_| record.found.is_none());
         assessment.gaps.extend(
             missing
@@ -203,9 +240,11 @@ impl Observed {
                 .chain(unchecked)
                 .chain(self.late_exit.iter().map(|(_, gap)| gap.clone())),
         );
-        assessment
-            .limits
-            .extend(self.limits().filter(|_| record.found.is_none()));
+        assessment.limits.extend(
+            self.limits()
+                .filter(|_| record.found.is_none())
+                .chain(self.further_suspects()),
+        );
         assessment
     }
 }
@@ -227,6 +266,12 @@ mod tests {
     use crate::samples;
     use crate::verdict::evidence::LASTING_LIMITS;
 
+    fn kept(observed: &Observed) -> Vec<PathBuf> {
+        let mut runs = Vec::from_iter(observed.runs().map(Path::to_owned));
+        runs.dedup();
+        runs
+    }
+
     fn exit_after(runs: &[RunResults]) -> (Exit, Vec<PathBuf>) {
         let mut observed = Observed::default();
         for (number, results) in runs.iter().enumerate() {
@@ -238,10 +283,7 @@ mod tests {
             runs: 1,
             ..Record::default()
         };
-        (
-            exit(&observed.assessment(&record)),
-            observed.runs().map(Path::to_owned).collect(),
-        )
+        (exit(&observed.assessment(&record)), kept(&observed))
     }
 
     #[test]
@@ -419,6 +461,26 @@ mod tests {
             results.claims[0].verdict = verdict;
             observed.add_complete(&results, Path::new(run));
         }
-        assert_eq!(Vec::from_iter(observed.runs()), [Path::new("undecided")]);
+        assert_eq!(kept(&observed), [Path::new("undecided")]);
+    }
+
+    #[test]
+    fn every_unchecked_run_is_counted_and_a_moved_one_is_named_at_its_new_path() {
+        let mut observed = Observed::default();
+        for run in ["a", "a", "b", "c", "d", "e", "f"] {
+            observed.add_unchecked(Path::new(run));
+        }
+        observed.relocate(Path::new("a"), Path::new("moved"));
+        assert_eq!(kept(&observed), ["moved", "b", "c", "d", "e"].map(Path::new));
+        let assessment = observed.assessment(&Record {
+            runs: 1,
+            ..Record::default()
+        });
+        assert!(assessment.gaps[0].detail.contains("the run moved was"));
+        assert!(
+            assessment.limits[0]
+                .detail
+                .ends_with("6 runs, of which these are kept: moved, b, c, d, e")
+        );
     }
 }
