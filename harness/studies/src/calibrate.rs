@@ -16,8 +16,13 @@ pub(crate) const LOAD: Span = Span::seconds(8);
 const STARTS_MS: [u64; 2] = [1_000, 6_500];
 const DURATION_MS: u64 = 500;
 
-/// The faults of the run: `variant`, which removes the leader, held for up to `wait`.
-pub(crate) fn schedule(variant: FaultVariant, wait: Duration) -> Schedule {
+/// How many runs try to measure a failover.
+pub(crate) const ATTEMPTS: u64 = 2;
+
+/// The faults of a run: `variant`, which removes the leader, held for up to `wait`. `attempt` counts from 1.
+pub(crate) fn schedule(variant: FaultVariant, wait: Duration, attempt: u64) -> Schedule {
+    // The first of two faults is healed early, which disturbs a slow failover. A single one is held for the whole wait.
+    let starts_ms = STARTS_MS.into_iter().skip(usize::from(attempt > 1));
     let fault = |(id, start_ms): (u32, u64)| ScheduledFault {
         id,
         variant,
@@ -31,7 +36,7 @@ pub(crate) fn schedule(variant: FaultVariant, wait: Duration) -> Schedule {
         seed: 0,
     };
     Schedule {
-        events: (0..).zip(STARTS_MS).map(fault).collect(),
+        events: (0..).zip(starts_ms).map(fault).collect(),
         waits_for_load: true,
         failover_wait_ms: Some(Span(wait).as_millis()),
         repeat: None,

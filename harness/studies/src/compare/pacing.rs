@@ -95,12 +95,33 @@ fn measure(
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
     output::note(&format!("measuring the failover time of {}", entrant.label()));
-    let name = format!("calibration-{}", run.test.name);
+    for attempt in 1..=calibrate::ATTEMPTS {
+        let time = measure_once(run, variant, attempt, executor, folder, kept)?;
+        if time.is_some() || executor.interrupted().is_some() {
+            return Ok(time);
+        }
+    }
+    output::note(NOT_MEASURED);
+    Ok(None)
+}
+
+fn measure_once(
+    run: &PlannedRun,
+    variant: FaultVariant,
+    attempt: u64,
+    executor: &mut Batches,
+    folder: &ComparisonFolder,
+    kept: &mut Vec<(PlannedRun, ChildRun)>,
+) -> Result<Option<Span>> {
+    let name = match attempt {
+        1 => format!("calibration-{}", run.test.name),
+        _ => format!("calibration-{attempt}-{}", run.test.name),
+    };
     let (store, file) = (
         folder.path().join(&name),
         folder.path().join(format!("{name}.toml")),
     );
-    let schedule = calibrate::schedule(variant, TimeScale::of(&run.test)?.failover_wait());
+    let schedule = calibrate::schedule(variant, TimeScale::of(&run.test)?.failover_wait(), attempt);
     RunFolder::write(
         &file,
         schedule_file::to_toml(&schedule, &[], run.test.first_node()).as_bytes(),
@@ -111,9 +132,6 @@ fn measure(
     let child = ChildRun::from(Ok(executor.run(run.command(&store)?)?));
     let results = child.stored.as_ref().map(|stored| &stored.results);
     let time = results.and_then(calibrate::failover_time);
-    if time.is_none() {
-        output::note(NOT_MEASURED);
-    }
     // A rare bug may not recur in the other runs.
     if results.is_some_and(|it| !it.assessment.findings.is_empty() || !it.assessment.warnings.is_empty()) {
         kept.push((run, child));

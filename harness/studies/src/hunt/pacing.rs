@@ -25,8 +25,6 @@ const PROBES: [FaultVariant; 5] = [
     FaultVariant::Power(NodeSet::Primaries),
     FaultVariant::Terminate(NodeSet::Primaries),
 ];
-/// How many runs try to measure it.
-const PROBES_MAX: u64 = 2;
 /// One of so many runs keeps its short faults, because quick restarts and brief partitions find bugs in slow systems too.
 const UNSTRETCHED_EVERY: u64 = 3;
 /// How much of a trial is stretched, in milliseconds. The rest is dropped.
@@ -145,7 +143,8 @@ impl Pacing {
 
     /// A run that holds a fault at the leader until a failover, if one is due in a hunt with this much time `left`.
     pub(super) fn probe(&mut self, field: &Field, seed: u64, left: Duration) -> Option<Trial> {
-        let is_due = self.probes == 0 || self.probes < PROBES_MAX && self.scale.failover_time.is_none();
+        let is_due =
+            self.probes == 0 || self.probes < calibrate::ATTEMPTS && self.scale.failover_time.is_none();
         let variant = self.probe.filter(|_| is_due && self.probing.is_none())?;
         self.probes += 1;
         let wait = self
@@ -153,12 +152,7 @@ impl Pacing {
             .failover_time
             .map_or(FAILOVER_WAIT, |_| self.scale.failover_wait());
         let mut random = Random::new(seed.wrapping_add(self.probes), "failover");
-        let mut schedule = calibrate::schedule(variant, wait.min(left / 3));
-        // The first of two faults is healed early, which disturbs a slow failover. A single one is held for the whole wait.
-        if self.probes > 1 {
-            schedule.events.remove(0);
-            schedule.events[0].id = 0;
-        }
+        let schedule = calibrate::schedule(variant, wait.min(left / 3), self.probes);
         Some(Trial {
             nodes: field.sizes[0],
             observers: 0,
