@@ -104,7 +104,12 @@ impl Search<'_> {
         self.record.load_seconds += results.load_seconds;
         self.record.faults += results.faults.len() as u64;
         self.record.ops += results.ops.ok;
-        if let Some(failovers) = self.record.failovers.as_mut() {
+        let is_starved = stored
+            .acceleration
+            .as_ref()
+            .is_some_and(|it| it.suggested_speed.is_some());
+        // Starvation alone can cause an election.
+        if let Some(failovers) = self.record.failovers.as_mut().filter(|_| !is_starved) {
             *failovers += failovers_under_faults(results);
         }
         let is_complete = !results.interrupted && self.record.weigh_evidence(results);
@@ -120,10 +125,6 @@ impl Search<'_> {
         self.field.untested.learn(results, trial.workload(), is_effective);
         self.stalls.learn(&fitted, results);
         // A starved accelerated run fails its requests at any rate.
-        let is_starved = stored
-            .acceleration
-            .as_ref()
-            .is_some_and(|it| it.suggested_speed.is_some());
         if let Some(rate) =
             throttle::rate(&fitted, &self.field).filter(|_| !results.interrupted && !is_starved)
         {
