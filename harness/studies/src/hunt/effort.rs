@@ -17,6 +17,11 @@ const SECONDS_PER_RUN: f64 = 30.0;
 /// A run in which fewer requests succeeded was overloaded.
 pub(super) const SUCCESSES_MIN: f64 = 0.1;
 
+/// Whether enough requests succeeded for a run to count as a test.
+pub(super) fn has_served(results: &RunResults) -> bool {
+    results.ops.ok as f64 >= SUCCESSES_MIN * results.ops.total as f64
+}
+
 /// The runs of one strategy.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Totals {
@@ -51,9 +56,8 @@ impl Effort {
         if results.interrupted {
             totals.interrupted_seconds += duration.as_secs_f64();
         }
-        let has_served = results.ops.ok as f64 >= SUCCESSES_MIN * results.ops.total as f64;
         if is_complete
-            && has_served
+            && has_served(results)
             && results
                 .faults
                 .iter()

@@ -17,6 +17,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::verdict::evidence::FAILOVER;
 
+use crate::hunt::effort::has_served;
 use crate::hunt::record::{Failed, alike};
 use crate::hunt::seen::sights_of;
 use crate::hunt::swarm::with_options;
@@ -147,7 +148,8 @@ impl Search<'_> {
                 .pairs
                 .learn((&trial, &self.field), faults, &roles, lines);
         }
-        (self.generator.steps).learn(&fitted, faults, is_complete, &mut self.corpus.combinations);
+        let is_test = is_complete && has_served(results);
+        (self.generator.steps).learn(&fitted, faults, is_test, &mut self.corpus.combinations);
         if self.field.learn_syncs(faults, &file_events) {
             output::note(
                 "note: the nodes do not sync their files under load, so faults no longer wait for a sync",
