@@ -177,9 +177,10 @@ impl Untested {
         .into_iter()
         .filter(|(_, names)| !names.is_empty())
         .map(|(what, names)| format!("{what} that no complete run tested: {}.", names.join(", ")));
-        let fix = match self.is_partial {
-            true => "Select one with --workload",
-            false => "Raise --budget, or use --workload",
+        let fix = match (self.requires_workloads, self.is_partial) {
+            (true, _) => "Raise --budget",
+            (false, true) => "Select one with --workload",
+            (false, false) => "Raise --budget, or use --workload",
         };
         let scope = if self.needs_faults { " with a fault" } else { "" };
         let workloads = (!self.workloads.is_empty()).then(|| {
