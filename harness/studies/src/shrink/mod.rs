@@ -365,7 +365,7 @@ fn too_rare(stored: &Stored, bench: &Bench) -> String {
 }
 
 /// Ends without a result, and lists the other failures that were seen.
-fn give_up(mut text: String, folder: &Path, bench: &Bench) -> Exit {
+fn give_up(mut text: String, directory: &Path, bench: &Bench) -> Exit {
     bench.progress.finish();
     for other in &bench.others {
         text += &format!(
@@ -375,7 +375,7 @@ fn give_up(mut text: String, folder: &Path, bench: &Bench) -> Exit {
         );
     }
     output::note(&text);
-    tidy(folder);
+    tidy(directory);
     Exit::Unknown
 }
 
