@@ -45,20 +45,20 @@ mod exclusive {
 #[test]
 fn a_run_without_enough_memory_is_unknown_and_keeps_its_history() {
     let workspace = Workspace::new();
+    // The load lasts until this trigger fires, so the history has about 3 MiB on any host. Reading checks the memory after 1 MiB.
+    workspace.write(
+        "faults.toml",
+        "[[fault]]\nkind = 'pause'\nvariant = 'one'\nstart = '100ms'\nstop = '150ms'\nat = { event = 'ack', count = 350, within-ms = 120000 }\n",
+    );
     // Long lists make a long history, and one that ends before its keys are replaced is checked as a whole.
-    let mut run = workspace.run_command("--workload list-append --keys 1 --ops-per-key 5000 --nodes 1 --read-mode log --rate 200 --time-limit 5s");
+    let mut run = workspace.run_command("--workload list-append --keys 1 --ops-per-key 5000 --nodes 1 --read-mode log --schedule faults.toml --time-limit 1s");
     finish(run.env("SPLITBRAIN_MAX_MEMORY_MIB", "1").spawn().unwrap(), 3);
     let results = workspace.results();
     assert_eq!(
         (results.verdict, results.claims[0].verdict),
         (RunVerdict::Unknown, ClaimVerdict::Unknown)
     );
-    // Reading first checks the memory after 1 MiB. On a busy host, the history is shorter, and the checker stops instead.
-    let expected: &[&str] = match workspace.read("store/latest/history.jsonl").len() >= 1 << 20 {
-        true => &["not enough memory", "the history is kept in"],
-        false => &["the memory limit was reached"],
-    };
-    assert_contains(&results.reason, expected);
+    assert_contains(&results.reason, &["not enough memory", "the history is kept in"]);
     let checked = workspace.expect("check store/latest", 0);
     assert_contains(&checked, &[&format!("held over {} ops", results.ops.total)]);
 }
