@@ -4,6 +4,7 @@ use std::fs;
 
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::schedule::{FaultVariant, ScheduledFault};
+use splitbrain_reports::results::RunVerdict;
 
 use super::child_run::ChildRun;
 use super::contestants::Entrant;
@@ -11,6 +12,7 @@ use super::plan::{Plan, PlannedRun};
 use super::scenarios::{Scenario, Subject};
 use crate::calibrate;
 use crate::executor::Batches;
+use crate::executor::stalls::is_stalled;
 use crate::failure::Result;
 use crate::output;
 use crate::schedule_file;
@@ -96,6 +98,9 @@ fn measure(
 ) -> Result<Option<Span>> {
     output::note(&format!("measuring the failover time of {}", entrant.label()));
     for attempt in 1..=calibrate::ATTEMPTS {
+        if attempt > 1 {
+            output::note("  no failover was measured; repeating with a single fault");
+        }
         let time = measure_once(run, variant, attempt, executor, folder, kept)?;
         if time.is_some() || executor.interrupted().is_some() {
             return Ok(time);
@@ -135,6 +140,12 @@ fn measure_once(
     // A rare bug may not recur in the other runs.
     if results.is_some_and(|it| !it.assessment.findings.is_empty() || !it.assessment.warnings.is_empty()) {
         kept.push((run, child));
+    } else if results.is_none_or(|it| it.verdict == RunVerdict::HarnessError || is_stalled(it)) {
+        let cause = results.map_or(&child.stderr, |it| &it.reason);
+        output::note(&format!(
+            "  the run in {} did not complete: {cause}",
+            store.display()
+        ));
     } else {
         let _ = (fs::remove_dir_all(&store), fs::remove_file(&file));
     }
