@@ -11,6 +11,7 @@ use super::record::Record;
 use crate::executor::stalls::{has_worked, is_stalled};
 use crate::exit::Exit;
 use crate::output;
+use crate::shrink::is_lost_service;
 use crate::verdict::evidence::{
     HISTORY_CHECKED, IDLE_MEMORY_FAULT, LATE_EXIT, RECOVERED, SERVED_AT_THE_END, TARGETS_RUNNING,
     lasting_identity,
@@ -83,12 +84,12 @@ impl Observed {
                 .insert(results.seed, (directory.to_owned(), results.reason.clone()));
         } else if has_worked(results) && !results.interrupted && results.assessment.errors.is_empty() {
             let stalled = self.stalled.remove(&results.seed);
-            let Some((run, reason)) = stalled.filter(|_| results.assessment.findings.is_empty()) else {
+            let is_confirmed = results.assessment.findings.iter().any(is_lost_service);
+            let Some((run, reason)) = stalled.filter(|_| !is_confirmed) else {
                 return;
             };
             // The cause may be a race instead of the busy host.
-            let detail =
-                format!("a cluster recovered only when its run was repeated alone; at first, {reason}");
+            let detail = format!("a stall did not recur when its run was repeated alone; at first, {reason}");
             self.warn(Warning::new("stalled", detail), &run);
         }
     }
@@ -482,5 +483,16 @@ mod tests {
                 .detail
                 .ends_with("6 runs, of which these are kept: moved, b, c, d, e")
         );
+    }
+
+    #[test]
+    fn only_a_loss_of_service_in_its_repetition_explains_a_stall() {
+        for finding in samples::findings() {
+            let mut stalled = samples::run(&[]);
+            stalled.stalled_on_busy_host = true;
+            let is_explained = is_lost_service(&finding);
+            let (_, runs) = exit_after(&[stalled, samples::run(&[finding])]);
+            assert_eq!(runs.contains(&"0".into()), !is_explained);
+        }
     }
 }
