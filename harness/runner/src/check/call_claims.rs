@@ -11,7 +11,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Op, ReadModeId};
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
-use super::claim_checker::{ClaimChecker, Context, Finding};
+use super::claim_checker::{ClaimChecker, Context, Finding, TOO_FEW};
 use super::leases::Tolerance;
 use super::{JudgeOptions, JudgedCalls, isolation, judge_calls, run_history};
 use crate::failure::Result;
@@ -49,7 +49,7 @@ impl Errors {
         let cause = most_common.map_or(String::new(), |((f, error), count)| {
             format!("; {} of `{f}` ended with {error}", output::plural(count, "op"))
         });
-        format!("too few informative ops to check: {reads}{cause}")
+        format!("{TOO_FEW} informative ops to check: {reads}{cause}")
     }
 }
 

@@ -68,3 +68,6 @@ pub trait ClaimChecker {
         None
     }
 }
+
+/// How [`ClaimChecker::too_few_reads`] begins its reason.
+pub(super) const TOO_FEW: &str = "too few";

@@ -229,6 +229,12 @@ pub fn in_short(checked: &Checked, ops: usize) -> (ClaimVerdict, String) {
     }
 }
 
+/// Whether a claim is unknown only because too few operations were checked.
+#[must_use]
+pub fn lacks_operations(claim: &Claim) -> bool {
+    claim.reason.starts_with(super::claim_checker::TOO_FEW)
+}
+
 #[cfg(test)]
 mod tests {
     use splitbrain_checker::history::{Key, NodeName, ProcessId, ReadModeId, Value, Version};
@@ -328,6 +334,7 @@ mod tests {
         let own = judged(&history, "");
         assert_eq!(verdicts(&own), [Unknown, Unknown]);
         assert_eq!(own.claims[0].reason, "too few reads to check: 9");
+        assert!(lacks_operations(&own.claims[0]));
         assert_eq!(own.claims[0].strongest_model, None);
         assert_eq!(
             verdicts(&judged(&history, "--claim linearizable")),

@@ -8,7 +8,7 @@ use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 
 use super::anomaly_names::Naming;
-use super::claim_checker::{ClaimChecker, Context, Finding};
+use super::claim_checker::{ClaimChecker, Context, Finding, TOO_FEW};
 use super::invariants::judge_numbering;
 use super::sessions::{clients_moved, is_reportable};
 use super::{JudgeOptions, results};
@@ -17,7 +17,7 @@ use crate::failure::Result;
 
 /// The reason of a claim that had no chance to be violated.
 pub(super) fn too_few_reads(reads: u64) -> String {
-    format!("too few reads to check: {reads}")
+    format!("{TOO_FEW} reads to check: {reads}")
 }
 
 pub(super) struct RegisterClaims<'a> {

@@ -8,6 +8,7 @@ use splitbrain_reports::assessment::{Assessment, Gap, Limit, Warning};
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use super::record::Record;
+use crate::check::claims::lacks_operations;
 use crate::executor::stalls::{has_worked, is_stalled};
 use crate::exit::Exit;
 use crate::output;
@@ -99,7 +100,7 @@ impl Observed {
         let undecided = results
             .claims
             .iter()
-            .find(|it| it.verdict == ClaimVerdict::Unknown);
+            .find(|it| it.verdict == ClaimVerdict::Unknown && !lacks_operations(it));
         if let Some(claim) = undecided.filter(|_| results.assessment.findings.is_empty()) {
             let detail = format!("{} was not decided in a run: {}", claim.read_mode, claim.reason);
             self.warn(Warning::new("undecided", detail), directory);
@@ -455,11 +456,12 @@ mod tests {
         let mut observed = Observed::default();
         for (verdict, run) in [
             (ClaimVerdict::Valid, "decided"),
+            (ClaimVerdict::Unknown, "too few reads"),
             (ClaimVerdict::Unknown, "undecided"),
         ] {
             let mut results = samples::run(&samples::findings()[..1]);
             results.assessment.findings.clear();
-            results.claims[0].verdict = verdict;
+            (results.claims[0].verdict, results.claims[0].reason) = (verdict, run.to_owned());
             observed.add_complete(&results, Path::new(run));
         }
         assert_eq!(kept(&observed), [Path::new("undecided")]);
