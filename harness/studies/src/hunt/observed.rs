@@ -31,6 +31,8 @@ pub(super) struct Observed {
     late_exit: Option<(PathBuf, Gap)>,
     /// By the name of their warning or gap, the runs that may contain a violation although they have no finding.
     suspects: BTreeMap<String, Vec<PathBuf>>,
+    /// Why the first unchecked history was not checked.
+    unchecked_cause: Option<String>,
     interrupted_runs: u64,
     /// The runs that abandoned their schedule, but then recovered.
     slow_recoveries: u64,
@@ -55,8 +57,9 @@ impl Observed {
             finding.mark_unconfirmed("no client had been served, so the system may be misconfigured");
         }
         self.all.absorb(&assessment, directory);
-        if assessment.gaps.iter().any(|it| it.name == HISTORY_CHECKED) {
-            self.add_unchecked(directory);
+        if let Some(gap) = assessment.gaps.iter().find(|it| it.name == HISTORY_CHECKED) {
+            // The rest of the sentence is advice for `run`.
+            self.add_unchecked(directory, gap.detail.split(';').next().unwrap_or_default());
         }
         for limit in &assessment.limits {
             let identity = lasting_identity(limit);
@@ -101,7 +104,13 @@ impl Observed {
             .claims
             .iter()
             .find(|it| it.verdict == ClaimVerdict::Unknown && !lacks_operations(it));
-        if let Some(claim) = undecided.filter(|_| results.assessment.findings.is_empty()) {
+        let is_reported = !results.assessment.findings.is_empty()
+            || results
+                .assessment
+                .gaps
+                .iter()
+                .any(|it| it.name == HISTORY_CHECKED);
+        if let Some(claim) = undecided.filter(|_| !is_reported) {
             let detail = format!("{} was not decided in a run: {}", claim.read_mode, claim.reason);
             self.warn(Warning::new("undecided", detail), directory);
         }
@@ -143,7 +152,8 @@ impl Observed {
     }
 
     /// Opens a gap for a run whose history was never checked.
-    pub(super) fn add_unchecked(&mut self, directory: &Path) {
+    pub(super) fn add_unchecked(&mut self, directory: &Path, cause: &str) {
+        self.unchecked_cause.get_or_insert_with(|| cause.to_owned());
         self.add_suspect(HISTORY_CHECKED, directory);
     }
 
@@ -222,18 +232,15 @@ impl Observed {
                 Some("hunt again with --jobs 1 on an idle host".to_owned()),
             )
         });
-        let unchecked = self
-            .suspects
-            .get(HISTORY_CHECKED)
-            .and_then(|runs| runs.first())
-            .map(|run| {
-                let advice = "check it with `splitbrain check`, or hunt again with fewer --jobs";
-                let detail = format!(
-                    "The history of the run {} was not checked; {advice}.",
-                    run.display()
-                );
-                Gap::new(HISTORY_CHECKED, detail, Some(advice.to_owned()))
-            });
+        let unchecked = self.suspects.get(HISTORY_CHECKED).and_then(|runs| runs.first());
+        let unchecked = unchecked.zip(self.unchecked_cause.as_ref()).map(|(run, cause)| {
+            let advice = "check it with `splitbrain check`, or hunt again with more memory or fewer --jobs";
+            let detail = format!(
+                "The history of the run {} was not checked ({cause}); {advice}.",
+                run.display()
+            );
+            Gap::new(HISTORY_CHECKED, detail, Some(advice.to_owned()))
+        });
         let missing = record.evidence_gap().filter(|_| record.found.is_none());
         assessment.gaps.extend(
             missing
@@ -471,7 +478,7 @@ mod tests {
     fn every_unchecked_run_is_counted_and_a_moved_one_is_named_at_its_new_path() {
         let mut observed = Observed::default();
         for run in ["a", "a", "b", "c", "d", "e", "f"] {
-            observed.add_unchecked(Path::new(run));
+            observed.add_unchecked(Path::new(run), run);
         }
         observed.relocate(Path::new("a"), Path::new("moved"));
         assert_eq!(kept(&observed), ["moved", "b", "c", "d", "e"].map(Path::new));
@@ -479,7 +486,11 @@ mod tests {
             runs: 1,
             ..Record::default()
         });
-        assert!(assessment.gaps[0].detail.contains("the run moved was"));
+        assert!(
+            assessment.gaps[0]
+                .detail
+                .contains("the run moved was not checked (a)")
+        );
         assert!(
             assessment.limits[0]
                 .detail

@@ -63,7 +63,9 @@ impl Search<'_> {
         let Some(stored) = stored else {
             self.crash_points.learn(trial.seed, &[], &[], false);
             let unchecked = unchecked_run(&self.directory.join(TRIED), trial.seed);
-            unchecked.iter().for_each(|run| self.observed.add_unchecked(run));
+            if let Some(run) = &unchecked {
+                self.observed.add_unchecked(run, "it ended without results");
+            }
             if child.was_interrupted {
                 return Ok(false);
             }
