@@ -296,16 +296,19 @@ fn choose_speed(
     speeds: &[Speed],
     mut measure: impl FnMut(Speed) -> std::result::Result<Option<Whole>, Stop>,
 ) -> std::result::Result<Option<Whole>, Stop> {
+    let discard = |unused: Option<Whole>| {
+        unused.inspect(|it| crate::executor::retention::remove(&it.measured.best.folder));
+    };
     let mut chosen: Option<Whole> = None;
     for speed in speeds {
         match measure(*speed) {
-            Ok(Some(whole)) => {
-                let unused = chosen.replace(whole);
-                unused.inspect(|it| crate::executor::retention::remove(&it.measured.best.folder));
-            }
+            Ok(Some(whole)) => discard(chosen.replace(whole)),
             Ok(None) => {}
             Err(Stop::Budget) if chosen.is_some() => break,
-            Err(stop) => return Err(stop),
+            Err(stop) => {
+                discard(chosen);
+                return Err(stop);
+            }
         }
         if chosen.as_ref().is_some_and(|it| it.measured.is_reliable()) {
             break;
