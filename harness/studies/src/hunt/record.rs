@@ -16,7 +16,7 @@ use crate::executor::status::roughly;
 use crate::output::{self, wrap};
 use crate::verdict::evidence::{AT_THE_END, FINAL_READS, SERVED_AT_THE_END, SPEED_SUSTAINED, SUITE};
 
-const NO_FAILOVER: &str = "No failover happened during a fault. Raise --budget, or give the system's failover time with --failover-time.";
+const NO_FAILOVER: &str = "No failover happened during a fault, in a run that was not starved. Raise --budget, lower --speed, or give the system's failover time with --failover-time.";
 
 /// The name of the gap of a hunt that did not do all that it was asked to.
 pub(super) const UNFINISHED: &str = "unfinished";
@@ -49,7 +49,7 @@ pub struct Record {
     pub faults: u64,
     /// Ops that succeeded.
     pub ops: u64,
-    /// Failovers in all runs; absent unless the hunt measures the system's failover time.
+    /// Failovers in all runs that were not starved; absent unless the hunt measures the system's failover time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failovers: Option<u64>,
     /// Whether the hunt passes only if there was one.

@@ -117,13 +117,7 @@ impl Steps {
 
     /// Counts the episodes of a run that has injected these faults. They are tests only if it `is_complete`, because a lost
     /// write may show only in the final reads.
-    pub(super) fn learn(
-        &mut self,
-        trial: &Trial,
-        faults: &[FaultRecord],
-        is_complete: bool,
-        known: &mut Counts,
-    ) {
+    pub(super) fn learn(&mut self, trial: &Trial, faults: &[FaultRecord], is_test: bool, known: &mut Counts) {
         let record = |id: usize| faults.iter().find(|it| it.id as usize == id);
         let reached = trial
             .planned
@@ -146,7 +140,7 @@ impl Steps {
                 !it.missed_trigger && (it.proven || it.kind != FaultKind::Membership.name())
             };
             let has_state = (first..disturbance).all(|id| record(id).is_some_and(is_planned));
-            if is_complete && has_state && has_effect && (first..=probe).all(is_injected) {
+            if is_test && has_state && has_effect && (first..=probe).all(is_injected) {
                 self.counts.add_test(combination);
                 known.add_test(combination);
             }
