@@ -230,7 +230,17 @@ impl CrashPoints {
                 {
                     break;
                 }
-                let fault = phase.provoke((now_ms, times.phase_ms()), field, times, &mut self.random);
+                let mut fault = phase.provoke((now_ms, times.phase_ms()), field, times, &mut self.random);
+                // An installation that outlasted its phase would be recorded as a part of the next one.
+                if faults.last().is_some_and(|it| it.until.is_some())
+                    && times.has_episodes(field, field.sizes[0])
+                {
+                    fault.at = Some(Box::new(Trigger {
+                        target: phase.target.map(str::to_owned),
+                        within_ms: Some(run_ms(times)),
+                        ..Trigger::ack_of_each("healthy")
+                    }));
+                }
                 now_ms = fault.stop_ms
                     + if phase.target.is_some() {
                         times.phase_ms()
@@ -578,5 +588,15 @@ mod tests {
                 "start-up after-rename `epoch` on previous Some(2)",
             ]
         );
+    }
+
+    #[test]
+    fn a_survey_waits_until_the_snapshot_is_installed() {
+        let field = Field::unrestricted("etcd");
+        let survey = CrashPoints::new(&field, 1).next(&field, (Times::FAST, u64::MAX), true);
+        let faults = survey.unwrap().schedule.events;
+        let outage = faults.iter().position(|it| it.until.is_some()).unwrap();
+        let next = faults[outage + 1].at.as_ref().unwrap();
+        assert!(next.awaits_each() && next.target.as_deref() == Some("leader"));
     }
 }
