@@ -20,6 +20,7 @@ use self::phases::{Phase, points};
 use super::field::Field;
 use super::loads::{Load, MISSED_WRITES, until_writes};
 use super::pacing::Times;
+use super::script::RECOVERY_PHASES;
 use super::trial::Trial;
 use crate::workload::Random;
 
@@ -341,7 +342,12 @@ impl CrashPoints {
         };
         let at = Some(Box::new(Trigger {
             // Background work, such as switching to a new log file, is rare.
-            within_ms: Some(phase.map_or(run_ms(times), |_| times.phase_ms())),
+            within_ms: Some(match phase.map(|it| it.name) {
+                None => run_ms(times),
+                // The node must start and receive the snapshot before it can install it.
+                Some(SNAPSHOT) => RECOVERY_PHASES * times.phase_ms(),
+                Some(_) => times.phase_ms(),
+            }),
             ..trigger.clone()
         }));
         faults.push(ScheduledFault {
@@ -381,7 +387,9 @@ impl CrashPoints {
             };
             let has_missed = is_injected(ids.start) && faults.iter().all(|it| it.id as usize != ids.end - 1);
             let point = &self.points[crash.point];
-            if has_missed && !point.one && !point.all && self.is_background(point) {
+            // A node may install a snapshot with the operations of its background work.
+            let may_be_coincidence = point.phase != SNAPSHOT && self.is_background(point);
+            if has_missed && !point.one && !point.all && may_be_coincidence {
                 self.coincidences.insert(crash.point);
                 self.waiting.retain(|other| other.point != crash.point);
                 continue;
@@ -598,5 +606,21 @@ mod tests {
         let outage = faults.iter().position(|it| it.until.is_some()).unwrap();
         let next = faults[outage + 1].at.as_ref().unwrap();
         assert!(next.awaits_each() && next.target.as_deref() == Some("leader"));
+    }
+
+    #[test]
+    fn a_missed_step_of_an_installation_stays_a_point() {
+        let (field, times) = (Field::unrestricted("raft"), (Times::FAST, u64::MAX));
+        let mut crashes = CrashPoints::new(&field, 1);
+        let survey = crashes.next(&field, times, true).unwrap();
+        let events = [None, Some(2)].map(|fault| event(fault, 2, FileOp::Create, "snapshot", 1));
+        crashes.learn(survey.seed, &[fault(2)], &events, true);
+        crashes
+            .waiting
+            .retain(|it| crashes.points[it.point].phase == SNAPSHOT);
+        // The outages are injected, but the crashes 1 and 3 after them are not.
+        let trial = crashes.next(&field, times, true).unwrap();
+        crashes.learn(trial.seed, &[0, 2].map(fault), &[], true);
+        assert!(crashes.has_more() && crashes.points().iter().any(|it| it.phase == SNAPSHOT));
     }
 }
