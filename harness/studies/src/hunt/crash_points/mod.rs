@@ -100,8 +100,8 @@ pub(super) struct CrashPoints {
     /// The number of attempts to record the points, and the seed of the run that is doing so.
     surveys: u32,
     surveying: Option<u64>,
-    /// The actions that exceeded the time of the last survey.
-    omitted_actions: Vec<&'static str>,
+    /// The phases that the last survey had no time for, or did not reach.
+    omitted_phases: Vec<&'static str>,
     waiting: VecDeque<Crash>,
     /// The crashes in progress, each with the seed of its run and the ids of its faults.
     running: Vec<(u64, std::ops::Range<usize>, Crash)>,
@@ -126,7 +126,7 @@ impl CrashPoints {
             coincidences: BTreeSet::new(),
             surveys: 0,
             surveying: None,
-            omitted_actions: Vec::new(),
+            omitted_phases: Vec::new(),
             waiting: VecDeque::new(),
             running: Vec::new(),
             random: Random::new(seed, "crash points"),
@@ -142,14 +142,18 @@ impl CrashPoints {
         real.map(|(_, point)| point.clone()).collect()
     }
 
-    /// The limit of a hunt whose survey omitted actions.
+    /// The limit of a hunt whose survey omitted phases.
     pub(super) fn limit(&self) -> Option<Limit> {
-        (!self.omitted_actions.is_empty()).then(|| {
+        (!self.omitted_phases.is_empty()).then(|| {
             let detail = format!(
-                "the survey of crash points had no time for these actions: {}",
-                self.omitted_actions.join(", ")
+                "the survey of crash points did not reach these phases: {}",
+                self.omitted_phases.join(", ")
             );
-            Limit::of_run("unsurveyed-actions", detail, Some("raise --budget".to_owned()))
+            Limit::of_run(
+                "unsurveyed-phases",
+                detail,
+                Some("raise --budget, or lower --jobs".to_owned()),
+            )
         })
     }
 
@@ -250,7 +254,7 @@ impl CrashPoints {
                     };
                 faults.push(fault);
             }
-            self.omitted_actions = self.phases[faults.len()..].iter().map(|it| it.name).collect();
+            self.omitted_phases = self.phases[faults.len()..].iter().map(|it| it.name).collect();
         } else {
             now_ms = times.start_ms + CATCH_UP_MS;
             let is_allowed = |crash: &&Crash| may_be_heavy || !self.needs_writes(**crash);
@@ -368,6 +372,9 @@ impl CrashPoints {
     ) -> bool {
         if self.surveying.take_if(|surveying| *surveying == seed).is_some() {
             self.points = points(&self.phases, faults, events);
+            let phases = (0..).zip(&self.phases);
+            let omitted = phases.filter(|(id, _)| faults.iter().all(|it| it.id != *id));
+            self.omitted_phases = omitted.map(|(_, phase)| phase.name).collect();
             let crashes = |point| {
                 [false, true].map(|of_all| Crash {
                     point,
@@ -622,5 +629,18 @@ mod tests {
         let trial = crashes.next(&field, times, true).unwrap();
         crashes.learn(trial.seed, &[0, 2].map(fault), &[], true);
         assert!(crashes.has_more() && crashes.points().iter().any(|it| it.phase == SNAPSHOT));
+    }
+
+    #[test]
+    fn the_phases_after_a_missed_recovery_are_reported() {
+        let field = Field::unrestricted("raft");
+        let mut crashes = CrashPoints::new(&field, 1);
+        let survey = crashes.next(&field, (Times::FAST, u64::MAX), true).unwrap();
+        crashes.learn(survey.seed, &[0, 1, 2].map(fault), &[], true);
+        let detail = crashes.limit().unwrap().detail;
+        assert!(
+            detail.contains(ELECTION) && !detail.contains(SNAPSHOT),
+            "{detail}"
+        );
     }
 }
