@@ -421,15 +421,21 @@ impl Progress<'_> {
     /// Returns whether a claim is unknown because the keys were not checked together.
     fn conclude(&mut self, gap: Option<&str>) -> bool {
         let mut needs_whole = false;
-        if self.checked.claims.is_empty() {
+        let is_empty = self.checked.claims.is_empty();
+        if is_empty {
             self.checked = Checked::empty(self.test);
         }
         for (mode, (claim, (ops, reads))) in self.checked.claims.iter_mut().zip(&self.counts).enumerate() {
             self.lags[mode].set_rates(&mut claim.staleness);
             let too_few = ((*reads as u64) < self.test.ok_ops_min()).then(|| too_few_reads(*reads as u64));
+            // That the checker did not finish matters more than the number of reads.
+            let is_undecided = gap.is_none()
+                && !is_empty
+                && claim.verdict == ClaimVerdict::Unknown
+                && !super::claims::lacks_operations(claim);
             if let Some(gap) = gap.or(too_few.as_deref()) {
                 claim.strongest_model = None;
-                if claim.verdict != ClaimVerdict::Invalid {
+                if claim.verdict != ClaimVerdict::Invalid && !is_undecided {
                     (claim.verdict, claim.reason) = (ClaimVerdict::Unknown, gap.to_owned());
                 }
             }
