@@ -234,7 +234,7 @@ impl Observed {
         });
         let unchecked = self.suspects.get(HISTORY_CHECKED).and_then(|runs| runs.first());
         let unchecked = unchecked.zip(self.unchecked_cause.as_ref()).map(|(run, cause)| {
-            let advice = "check it with `splitbrain check`, or hunt again with more memory or fewer --jobs";
+            let advice = "check it with `splitbrain check` if it is below 2 GiB, or hunt again with more memory, fewer --jobs or a lower `rate` in the system file";
             let detail = format!(
                 "The history of the run {} was not checked ({cause}); {advice}.",
                 run.display()
