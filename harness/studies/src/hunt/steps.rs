@@ -115,8 +115,8 @@ impl Steps {
         })
     }
 
-    /// Counts the episodes of a run that has injected these faults. They are tests only if it `is_test`, because a lost
-    /// write may show only in the final reads.
+    /// Counts the episodes of a run that has injected these faults. They count as tested only if it `is_test`: it served its
+    /// clients and was complete. A lost write may show only in the final reads.
     pub(super) fn learn(&mut self, trial: &Trial, faults: &[FaultRecord], is_test: bool, known: &mut Counts) {
         let record = |id: usize| faults.iter().find(|it| it.id as usize == id);
         let reached = trial
