@@ -643,4 +643,16 @@ mod tests {
             "{detail}"
         );
     }
+
+    #[test]
+    fn an_installation_is_a_point_even_if_the_node_first_takes_a_snapshot_of_its_own() {
+        let phases = Phase::all(&Field::unrestricted("raft"));
+        let events = [None, Some(2)].map(|fault| event(fault, 2, FileOp::Create, "snapshot", 9));
+        let mut found = points(&phases, &[fault(2)], &events);
+        found.retain(|it| it.phase == SNAPSHOT);
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|it| it.trigger.count)),
+            [Some(1), Some(2)]
+        );
+    }
 }

@@ -151,10 +151,14 @@ pub(super) fn points(phases: &[Phase], faults: &[FaultRecord], events: &[FileEve
                 .filter(|other| is_like(other, event))
                 .map(|other| other.count)
                 .sum();
+            // A node may install a snapshot with the files that it uses for its own.
+            let is_shared = *phase == SNAPSHOT
+                && [FileOp::Create, FileOp::Rename].contains(&event.op)
+                && is_in(&groups[0].2);
             let ordinals = match (*phase, event.op) {
                 _ if is_in(&group[..index]) => 0,
-                // A node may install a snapshot with the files that it uses for its own.
-                (SNAPSHOT, FileOp::Create | FileOp::Rename) if is_in(&groups[0].2) => 1,
+                // The first may belong to a snapshot of the log that the restarted node has replayed.
+                _ if is_shared => count.min(2),
                 // A long outage is a start-up and a catch-up too.
                 (SNAPSHOT, _) if !is_new => 0,
                 (STEADY, _) => 1,
@@ -175,7 +179,7 @@ pub(super) fn points(phases: &[Phase], faults: &[FaultRecord], events: &[FileEve
                 };
                 points.push((
                     (
-                        ordinal > 1,
+                        ordinal > 1 && !is_shared,
                         is_routine,
                         if *phase == SNAPSHOT { count } else { total },
                     ),
