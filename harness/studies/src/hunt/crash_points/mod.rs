@@ -4,6 +4,7 @@
 //! node, or all nodes, after one of these operations.
 
 mod phases;
+mod survey;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -16,11 +17,11 @@ use splitbrain_nemesis::schedule::{
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::FaultRecord;
 
-use self::phases::{Phase, points};
+use self::phases::Phase;
+use self::survey::Survey;
 use super::field::Field;
 use super::loads::{Load, MISSED_WRITES, until_writes};
 use super::pacing::Times;
-use super::script::RECOVERY_PHASES;
 use super::trial::Trial;
 use crate::workload::Random;
 
@@ -97,11 +98,7 @@ pub(super) struct CrashPoints {
     points: Vec<CrashPoint>,
     /// The points that turned out to be background work, which happened in their phase by coincidence.
     coincidences: BTreeSet<usize>,
-    /// The number of attempts to record the points, and the seed of the run that is doing so.
-    surveys: u32,
-    surveying: Option<u64>,
-    /// The phases that the last survey had no time for, or did not reach.
-    omitted_phases: Vec<&'static str>,
+    survey: Survey,
     waiting: VecDeque<Crash>,
     /// The crashes in progress, each with the seed of its run and the ids of its faults.
     running: Vec<(u64, std::ops::Range<usize>, Crash)>,
@@ -124,9 +121,7 @@ impl CrashPoints {
             cpu_seconds: 0.0,
             points: Vec::new(),
             coincidences: BTreeSet::new(),
-            surveys: 0,
-            surveying: None,
-            omitted_phases: Vec::new(),
+            survey: Survey::default(),
             waiting: VecDeque::new(),
             running: Vec::new(),
             random: Random::new(seed, "crash points"),
@@ -144,17 +139,7 @@ impl CrashPoints {
 
     /// The limit of a hunt whose survey omitted phases.
     pub(super) fn limit(&self) -> Option<Limit> {
-        (!self.omitted_phases.is_empty()).then(|| {
-            let detail = format!(
-                "the survey of crash points did not reach these phases: {}",
-                self.omitted_phases.join(", ")
-            );
-            Limit::of_run(
-                "unsurveyed-phases",
-                detail,
-                Some("raise --budget, or lower --jobs".to_owned()),
-            )
-        })
+        self.survey.limit()
     }
 
     /// The file operations that only an election causes, such as persisting a vote. A rename completes the step of the
@@ -194,7 +179,7 @@ impl CrashPoints {
 
     /// Whether points remain to be recorded or tested.
     pub(super) fn has_more(&self) -> bool {
-        !self.waiting.is_empty() || self.points.is_empty() && self.surveys < ATTEMPTS_MAX
+        !self.waiting.is_empty() || self.points.is_empty() && self.survey.has_attempts_left()
     }
 
     /// Whether it is their turn, after a hunt has `started` so many runs. If they `can_wait`, their first turn is as late as for a
@@ -219,71 +204,18 @@ impl CrashPoints {
         may_be_heavy: bool,
     ) -> Option<Trial> {
         let seed = self.random.below(u64::from(u32::MAX));
-        let (mut faults, mut now_ms, mut is_heavy) = (Vec::new(), times.phase_ms(), true);
-        if self.points.is_empty() {
-            if self.surveying.is_some() || self.surveys == ATTEMPTS_MAX || !field.has_kind(FaultKind::Power) {
+        let (mut faults, now_ms, is_heavy) = if self.points.is_empty() {
+            if !field.has_kind(FaultKind::Power) || !self.survey.start(seed) {
                 return None;
             }
-            (self.surveys, self.surveying) = (self.surveys + 1, Some(seed));
-            for phase in &self.phases {
-                // The actions come last, and a system may have many.
-                let waits_ms: u64 = faults
-                    .iter()
-                    .filter_map(|it: &ScheduledFault| Some(it.until.as_ref()?.wait_ms()))
-                    .sum();
-                if phase.variant.kind() == FaultKind::Action && now_ms + waits_ms + times.phase_ms() > left_ms
-                {
-                    break;
-                }
-                let mut fault = phase.provoke((now_ms, times.phase_ms()), field, times, &mut self.random);
-                // An installation that outlasted its phase would be recorded as a part of the next one.
-                if faults.last().is_some_and(|it| it.until.is_some())
-                    && times.has_episodes(field, field.sizes[0])
-                {
-                    fault.at = Some(Box::new(Trigger {
-                        target: phase.target.map(str::to_owned),
-                        within_ms: Some(run_ms(times)),
-                        ..Trigger::ack_of_each("healthy")
-                    }));
-                }
-                now_ms = fault.stop_ms
-                    + if phase.target.is_some() {
-                        times.phase_ms()
-                    } else {
-                        DOWN_MS
-                    };
-                faults.push(fault);
-            }
-            self.omitted_phases = self.phases[faults.len()..].iter().map(|it| it.name).collect();
+            let (faults, now_ms) = survey::schedule(&self.phases, field, (times, left_ms), &mut self.random);
+            (faults, now_ms, true)
         } else {
-            now_ms = times.start_ms + CATCH_UP_MS;
             let is_allowed = |crash: &&Crash| may_be_heavy || !self.needs_writes(**crash);
-            is_heavy = self.needs_writes(*self.waiting.iter().find(is_allowed)?);
-            for _ in 0..CRASHES_PER_RUN {
-                let place = self
-                    .waiting
-                    .iter()
-                    .position(|it| self.needs_writes(*it) == is_heavy);
-                let Some(crash) = place.and_then(|place| self.waiting.remove(place)) else {
-                    break;
-                };
-                let first = faults.len();
-                faults.extend(self.crash(crash, field, now_ms, times));
-                self.running.push((seed, first..faults.len(), crash));
-                now_ms = faults.last()?.stop_ms + times.start_ms + 3 * DOWN_MS;
-                // Each crash in background work may wait for as long as a whole run. So may the next, besides the run itself.
-                let is_long = |at: &Trigger| at.wait_ms() >= run_ms(times);
-                let long_waits = faults
-                    .iter()
-                    .filter(|it| it.at.as_deref().is_some_and(is_long))
-                    .count() as u64;
-                if long_waits > 0 && (long_waits + 2) * run_ms(times) > left_ms
-                    || faults.iter().filter(|fault| fault.until.is_some()).count() == SNAPSHOTS_PER_RUN
-                {
-                    break;
-                }
-            }
-        }
+            let is_heavy = self.needs_writes(*self.waiting.iter().find(is_allowed)?);
+            let (faults, now_ms) = self.schedule(seed, is_heavy, field, (times, left_ms));
+            (faults, now_ms, is_heavy)
+        };
         (0..).zip(&mut faults).for_each(|(id, fault)| fault.id = id);
         let workload = field.registers_or_any(&mut self.random);
 
@@ -314,6 +246,42 @@ impl CrashPoints {
         (!trial.schedule.events.is_empty()).then_some(trial)
     }
 
+    /// Assigns waiting crashes to the run with this seed. Returns their faults, and the duration of the run.
+    fn schedule(
+        &mut self,
+        seed: u64,
+        is_heavy: bool,
+        field: &Field,
+        (times, left_ms): (Times, u64),
+    ) -> (Vec<ScheduledFault>, u64) {
+        let (mut faults, mut now_ms) = (Vec::new(), times.start_ms + CATCH_UP_MS);
+        for _ in 0..CRASHES_PER_RUN {
+            let place = self
+                .waiting
+                .iter()
+                .position(|it| self.needs_writes(*it) == is_heavy);
+            let Some(crash) = place.and_then(|place| self.waiting.remove(place)) else {
+                break;
+            };
+            let first = faults.len();
+            faults.extend(self.crash(crash, field, now_ms, times));
+            self.running.push((seed, first..faults.len(), crash));
+            now_ms = faults.last().map_or(now_ms, |it| it.stop_ms) + times.start_ms + 3 * DOWN_MS;
+            // Each crash in background work may wait for as long as a whole run. So may the next, besides the run itself.
+            let is_long = |at: &Trigger| at.wait_ms() >= run_ms(times);
+            let long_waits = faults
+                .iter()
+                .filter(|it| it.at.as_deref().is_some_and(is_long))
+                .count() as u64;
+            if long_waits > 0 && (long_waits + 2) * run_ms(times) > left_ms
+                || faults.iter().filter(|fault| fault.until.is_some()).count() == SNAPSHOTS_PER_RUN
+            {
+                break;
+            }
+        }
+        (faults, now_ms)
+    }
+
     /// Whether the operation of a crash may happen only after many writes.
     fn needs_writes(&self, crash: Crash) -> bool {
         crash.attempts > 0 || [STEADY, SNAPSHOT].contains(&self.points[crash.point].phase.as_str())
@@ -322,19 +290,18 @@ impl CrashPoints {
     /// The faults of one crash.
     fn crash(&mut self, crash: Crash, field: &Field, now_ms: u64, times: Times) -> Vec<ScheduledFault> {
         let CrashPoint { phase, trigger, .. } = &self.points[crash.point];
-        let mut phase = self.phases.iter().copied().find(|known| known.name == phase);
-        // A former leader also misses an election. In the first run, that election would look like background work.
-        let may_lose_leader =
-            field.system.properties().has_leader && times.has_episodes(field, field.sizes[0]);
-        if let Some(phase) = phase
-            .as_mut()
-            .filter(|it| it.name == SNAPSHOT && may_lose_leader && !crash.of_all)
-        {
-            phase.target = Some("leader");
-        }
-        let mut faults = Vec::from_iter(
-            phase.map(|phase| phase.provoke((now_ms, DOWN_MS), field, times, &mut self.random)),
-        );
+        let phase = self.phases.iter().copied().find(|known| known.name == phase);
+        let phase = phase.map(|it| {
+            if crash.of_all {
+                it
+            } else {
+                it.for_one_crash(field, times)
+            }
+        });
+        let mut faults = Vec::from_iter(phase.map(|phase| {
+            let trigger = phase.trigger(None, field, times);
+            phase.provoke(trigger, (now_ms, DOWN_MS), field, times, &mut self.random)
+        }));
         let start_ms = now_ms + phase.and_then(|phase| phase.outage_ms).unwrap_or(0);
         // A power failure would discard any other operation, and so repeat the point of the last sync.
         let variant = match (crash.of_all, trigger.event) {
@@ -346,12 +313,7 @@ impl CrashPoints {
         };
         let at = Some(Box::new(Trigger {
             // Background work, such as switching to a new log file, is rare.
-            within_ms: Some(match phase.map(|it| it.name) {
-                None => run_ms(times),
-                // The node must start and receive the snapshot before it can install it.
-                Some(SNAPSHOT) => RECOVERY_PHASES * times.phase_ms(),
-                Some(_) => times.phase_ms(),
-            }),
+            within_ms: Some(phase.map_or(run_ms(times), |it| it.wait_ms(times))),
             ..trigger.clone()
         }));
         faults.push(ScheduledFault {
@@ -370,11 +332,8 @@ impl CrashPoints {
         events: &[FileEvent],
         is_complete: bool,
     ) -> bool {
-        if self.surveying.take_if(|surveying| *surveying == seed).is_some() {
-            self.points = points(&self.phases, faults, events);
-            let phases = (0..).zip(&self.phases);
-            let omitted = phases.filter(|(id, _)| faults.iter().all(|it| it.id != *id));
-            self.omitted_phases = omitted.map(|(_, phase)| phase.name).collect();
+        if let Some(points) = self.survey.finish(seed, &self.phases, faults, events) {
+            self.points = points;
             let crashes = |point| {
                 [false, true].map(|of_all| Crash {
                     point,
@@ -457,7 +416,7 @@ mod tests {
 
     use super::*;
 
-    fn fault(id: u32) -> FaultRecord {
+    pub(super) fn fault(id: u32) -> FaultRecord {
         let json = serde_json::json!({
             "id": id, "kind": "power", "variant": "one", "nodes": ["n2"], "start_ns": 0, "stop_ns": 1, "proven": true, "evidence": [],
             "trigger": "after n2 wrote to `wal`",
@@ -465,7 +424,7 @@ mod tests {
         serde_json::from_value(json).unwrap()
     }
 
-    fn event(fault: Option<u32>, node: u16, op: FileOp, path: &str, count: u64) -> FileEvent {
+    pub(super) fn event(fault: Option<u32>, node: u16, op: FileOp, path: &str, count: u64) -> FileEvent {
         FileEvent {
             fault,
             healed: fault.is_some(),
@@ -485,19 +444,6 @@ mod tests {
         };
         assert!(run_ms(affordable(times, 240_000)) < 120_000);
         assert_eq!(run_ms(affordable(times, 3_600_000)), run_ms(times));
-    }
-
-    #[test]
-    fn a_survey_omits_the_actions_that_exceed_its_time() {
-        let field = Field::unrestricted("etcd");
-        let action = field.system.properties().actions[0].name;
-        for (left_ms, fits) in [(1_000, false), (u64::MAX, true)] {
-            let mut crashes = CrashPoints::new(&field, 1);
-            let survey = crashes.next(&field, (Times::FAST, left_ms), true).unwrap();
-            assert_eq!(survey.schedule.kinds().contains(&FaultKind::Action), fits);
-            let names_action = crashes.limit().map(|it| it.detail.contains(action));
-            assert_eq!(names_action, (!fits).then_some(true));
-        }
     }
 
     #[test]
@@ -563,59 +509,6 @@ mod tests {
     }
 
     #[test]
-    fn points_are_the_distinct_operations_of_each_phase_at_its_nodes() {
-        let restart = Phase {
-            name: "start-up",
-            variant: FaultVariant::Power(NodeSet::One),
-            target: Some("follower"),
-            outage_ms: Some(1),
-        };
-        let events = [
-            event(None, 1, FileOp::Write, "wal", 50),
-            event(None, 2, FileOp::Write, "wal", 50),
-            event(Some(0), 2, FileOp::Write, "wal", 9),
-            event(Some(0), 2, FileOp::Rename, "epoch", 2),
-            event(Some(0), 1, FileOp::Unlink, "elsewhere", 1),
-            event(Some(1), 2, FileOp::Rename, "epoch", 2),
-            event(Some(1), 2, FileOp::Fsync, "snapshot.*", 1),
-        ];
-        let found = points(
-            &[
-                restart,
-                Phase {
-                    name: SNAPSHOT,
-                    ..restart
-                },
-            ],
-            &[fault(0), fault(1)],
-            &events,
-        );
-        let found: Vec<_> = found
-            .iter()
-            .map(|it| format!("{} {} {:?}", it.phase, it.trigger, it.trigger.count))
-            .collect();
-        assert_eq!(
-            found,
-            [
-                "snapshot after-fsync `snapshot.*` on previous Some(1)",
-                "start-up after-rename `epoch` on previous Some(1)",
-                "steady after-write `wal` on any Some(1)",
-                "start-up after-rename `epoch` on previous Some(2)",
-            ]
-        );
-    }
-
-    #[test]
-    fn a_survey_waits_until_the_snapshot_is_installed() {
-        let field = Field::unrestricted("etcd");
-        let survey = CrashPoints::new(&field, 1).next(&field, (Times::FAST, u64::MAX), true);
-        let faults = survey.unwrap().schedule.events;
-        let outage = faults.iter().position(|it| it.until.is_some()).unwrap();
-        let next = faults[outage + 1].at.as_ref().unwrap();
-        assert!(next.awaits_each() && next.target.as_deref() == Some("leader"));
-    }
-
-    #[test]
     fn a_missed_step_of_an_installation_stays_a_point() {
         let (field, times) = (Field::unrestricted("raft"), (Times::FAST, u64::MAX));
         let mut crashes = CrashPoints::new(&field, 1);
@@ -629,30 +522,5 @@ mod tests {
         let trial = crashes.next(&field, times, true).unwrap();
         crashes.learn(trial.seed, &[0, 2].map(fault), &[], true);
         assert!(crashes.has_more() && crashes.points().iter().any(|it| it.phase == SNAPSHOT));
-    }
-
-    #[test]
-    fn the_phases_after_a_missed_recovery_are_reported() {
-        let field = Field::unrestricted("raft");
-        let mut crashes = CrashPoints::new(&field, 1);
-        let survey = crashes.next(&field, (Times::FAST, u64::MAX), true).unwrap();
-        crashes.learn(survey.seed, &[0, 1, 2].map(fault), &[], true);
-        let detail = crashes.limit().unwrap().detail;
-        assert!(
-            detail.contains(ELECTION) && !detail.contains(SNAPSHOT),
-            "{detail}"
-        );
-    }
-
-    #[test]
-    fn an_installation_is_a_point_even_if_the_node_first_takes_a_snapshot_of_its_own() {
-        let phases = Phase::all(&Field::unrestricted("raft"));
-        let events = [None, Some(2)].map(|fault| event(fault, 2, FileOp::Create, "snapshot", 9));
-        let mut found = points(&phases, &[fault(2)], &events);
-        found.retain(|it| it.phase == SNAPSHOT);
-        assert_eq!(
-            Vec::from_iter(found.iter().map(|it| it.trigger.count)),
-            [Some(1), Some(2)]
-        );
     }
 }
