@@ -31,8 +31,8 @@ pub(super) struct Observed {
     late_exit: Option<(PathBuf, Gap)>,
     /// By the name of their warning or gap, the runs that may contain a violation although they have no finding.
     suspects: BTreeMap<String, Vec<PathBuf>>,
-    /// Why the first unchecked history was not checked.
-    unchecked_cause: Option<String>,
+    /// The first run whose history was not checked, and the cause.
+    unchecked: Option<(PathBuf, String)>,
     interrupted_runs: u64,
     /// The runs that abandoned their schedule, but then recovered.
     slow_recoveries: u64,
@@ -153,7 +153,8 @@ impl Observed {
 
     /// Opens a gap for a run whose history was never checked.
     pub(super) fn add_unchecked(&mut self, directory: &Path, cause: &str) {
-        self.unchecked_cause.get_or_insert_with(|| cause.to_owned());
+        self.unchecked
+            .get_or_insert_with(|| (directory.to_owned(), cause.to_owned()));
         self.add_suspect(HISTORY_CHECKED, directory);
     }
 
@@ -197,6 +198,7 @@ impl Observed {
         self.all.relocate(from, to);
         let stalled = self.stalled.values_mut().map(|(run, _)| run);
         for run in stalled
+            .chain(self.unchecked.iter_mut().map(|(run, _)| run))
             .chain(self.suspects.values_mut().flatten())
             .filter(|run| *run == from)
         {
@@ -232,8 +234,7 @@ impl Observed {
                 Some("hunt again with --jobs 1 on an idle host".to_owned()),
             )
         });
-        let unchecked = self.suspects.get(HISTORY_CHECKED).and_then(|runs| runs.first());
-        let unchecked = unchecked.zip(self.unchecked_cause.as_ref()).map(|(run, cause)| {
+        let unchecked = self.unchecked.iter().map(|(run, cause)| {
             let advice = "check it with `splitbrain check` if it is below 2 GiB, or hunt again with more memory, fewer --jobs or a lower `rate` in the system file";
             let detail = format!(
                 "The history of the run {} was not checked ({cause}); {advice}.",
