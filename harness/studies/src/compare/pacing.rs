@@ -31,7 +31,7 @@ const NOT_MEASURED: &str = "note: no failover happened. If it takes over a minut
 pub(super) fn slowest(
     plan: &Plan,
     executor: &mut Batches,
-    folder: &ComparisonFolder,
+    directory: &ComparisonFolder,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
     let mut slowest = None;
@@ -46,7 +46,7 @@ pub(super) fn slowest(
         slowest = slowest.max(
             match fault.filter(|_| is_unknown && test.schedule_file.is_none()) {
                 Some(fault) if executor.interrupted().is_none() => {
-                    measure(entrant, run, fault.variant, executor, folder, kept)?
+                    measure(entrant, run, fault.variant, executor, directory, kept)?
                 }
                 _ => scale.failover_time.map(Span),
             },
@@ -63,13 +63,13 @@ pub(super) fn measure_for_scenarios(
     plan: &Plan,
     subjects: &mut [Subject<'_>],
     executor: &mut Batches,
-    folder: &ComparisonFolder,
+    directory: &ComparisonFolder,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<()> {
     for subject in subjects {
         if lacks_failover_time(plan, subject)? && executor.interrupted().is_none() {
             let variant = FaultVariant::Partition(PartitionShape::IsolatedLeader);
-            let time = measure(subject.entrant, subject.base, variant, executor, folder, kept)?;
+            let time = measure(subject.entrant, subject.base, variant, executor, directory, kept)?;
             subject.failover = time.map(|time| time.0);
         }
     }
@@ -93,7 +93,7 @@ fn measure(
     run: &PlannedRun,
     variant: FaultVariant,
     executor: &mut Batches,
-    folder: &ComparisonFolder,
+    directory: &ComparisonFolder,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
     output::note(&format!("measuring the failover time of {}", entrant.label()));
@@ -101,7 +101,7 @@ fn measure(
         if attempt > 1 {
             output::note("  no failover was measured; repeating with a single fault");
         }
-        let time = measure_once(run, variant, attempt, executor, folder, kept)?;
+        let time = measure_once(run, variant, attempt, executor, directory, kept)?;
         if time.is_some() || executor.interrupted().is_some() {
             return Ok(time);
         }
@@ -115,7 +115,7 @@ fn measure_once(
     variant: FaultVariant,
     attempt: u64,
     executor: &mut Batches,
-    folder: &ComparisonFolder,
+    directory: &ComparisonFolder,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
     let name = match attempt {
@@ -123,8 +123,8 @@ fn measure_once(
         _ => format!("calibration-{attempt}-{}", run.test.name),
     };
     let (store, file) = (
-        folder.path().join(&name),
-        folder.path().join(format!("{name}.toml")),
+        directory.path().join(&name),
+        directory.path().join(format!("{name}.toml")),
     );
     let schedule = calibrate::schedule(variant, TimeScale::of(&run.test)?.failover_wait(), attempt);
     RunFolder::write(
