@@ -324,7 +324,7 @@ impl CrashPoints {
     }
 
     /// Takes a finished run into account, with the faults that it injected if it could be checked. Returns whether it was one of these.
-    /// A crash is covered only if its run `is_complete`: the cluster recovered, and its data was read back.
+    /// A crash is covered only if its run `is_complete`: it served its clients, recovered, and read its data back.
     pub(super) fn learn(
         &mut self,
         seed: u64,
@@ -346,25 +346,24 @@ impl CrashPoints {
         }
         let finished: Vec<_> = self.running.extract_if(.., |(of, ..)| *of == seed).collect();
         for (_, ids, crash) in &finished {
-            let is_injected = |id| {
-                faults
-                    .iter()
-                    .any(|fault| fault.id as usize == id && fault.proven && fault.trigger.is_some())
-            };
-            let has_missed = is_injected(ids.start) && faults.iter().all(|it| it.id as usize != ids.end - 1);
+            let record = |id| faults.iter().find(|it| it.id as usize == id);
+            let is_injected =
+                |id| record(id).is_some_and(|it| it.proven && it.trigger.is_some() && it.rejection.is_none());
+            let has_missed = is_injected(ids.start) && record(ids.end - 1).is_none();
             let point = &self.points[crash.point];
+            let is_background = self.is_background(point);
             // A node may install a snapshot with the operations of its background work.
-            let may_be_coincidence = point.phase != SNAPSHOT && self.is_background(point);
+            let may_be_coincidence = point.phase != SNAPSHOT && is_background;
             if has_missed && !point.one && !point.all && may_be_coincidence {
                 self.coincidences.insert(crash.point);
                 self.waiting.retain(|other| other.point != crash.point);
                 continue;
             }
             let point = &mut self.points[crash.point];
-            let is_late = faults
-                .iter()
-                .any(|it| it.id as usize == ids.end - 1 && it.missed_trigger);
-            if is_complete && !is_late && ids.clone().all(is_injected) {
+            let is_late = |id| record(id).is_some_and(|it| it.missed_trigger);
+            // After an outage that was too short for its phase, only the background work performs such an operation.
+            let is_misplaced = is_late(ids.end - 1) || is_background && is_late(ids.start);
+            if is_complete && !is_misplaced && ids.clone().all(is_injected) {
                 self.coincidences.remove(&crash.point);
                 *(if crash.of_all {
                     &mut point.all
@@ -522,5 +521,31 @@ mod tests {
         let trial = crashes.next(&field, times, true).unwrap();
         crashes.learn(trial.seed, &[0, 2].map(fault), &[], true);
         assert!(crashes.has_more() && crashes.points().iter().any(|it| it.phase == SNAPSHOT));
+    }
+
+    #[test]
+    fn a_crash_is_not_covered_if_its_phase_did_not_happen() {
+        let (field, times) = (Field::unrestricted("raft"), (Times::FAST, u64::MAX));
+        let is_covered_after = |outage: FaultRecord| {
+            let mut crashes = CrashPoints::new(&field, 1);
+            let survey = crashes.next(&field, times, true).unwrap();
+            let events = [None, Some(2)].map(|fault| event(fault, 2, FileOp::Create, "snapshot", 1));
+            crashes.learn(survey.seed, &[fault(2)], &events, true);
+            crashes
+                .waiting
+                .retain(|it| crashes.points[it.point].phase == SNAPSHOT);
+            let trial = crashes.next(&field, times, true).unwrap();
+            crashes.learn(trial.seed, &[outage, fault(1)], &[], true);
+            crashes.points.iter().any(|it| it.one)
+        };
+        assert!(is_covered_after(fault(0)));
+        assert!(!is_covered_after(FaultRecord {
+            missed_trigger: true,
+            ..fault(0)
+        }));
+        assert!(!is_covered_after(FaultRecord {
+            rejection: Some("not permitted".to_owned()),
+            ..fault(0)
+        }));
     }
 }
