@@ -20,7 +20,7 @@ pub(super) struct Survey {
     attempts: u32,
     /// The seed of the run in progress.
     running: Option<u64>,
-    /// The phases that the last attempt did not provoke.
+    /// The phases that the last attempt did not provoke, or whose outage ended too early.
     omitted: Vec<&'static str>,
 }
 
@@ -47,7 +47,7 @@ impl Survey {
         events: &[FileEvent],
     ) -> Option<Vec<CrashPoint>> {
         self.running.take_if(|running| *running == seed)?;
-        let omitted = provoked(phases, faults).filter(|(_, fault)| fault.is_none());
+        let omitted = provoked(phases, faults).filter(|(_, fault)| fault.is_none_or(|it| it.missed_trigger));
         self.omitted = omitted.map(|(phase, _)| phase.name).collect();
         Some(points(phases, faults, events))
     }
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_phase_is_reported_if_its_fault_was_rejected_or_never_injected() {
+    fn a_phase_is_reported_if_its_fault_was_rejected_too_short_or_never_injected() {
         let phases = Phase::all(&Field::unrestricted("etcd"));
         let omitted_after = |faults: &[FaultRecord]| {
             let mut survey = Survey::default();
@@ -234,6 +234,8 @@ mod tests {
         assert!(omitted_after(&faults[..3]).unwrap().starts_with(ELECTION));
         faults[4].rejection = Some("not permitted".to_owned());
         assert_eq!(omitted_after(&faults).as_deref(), Some(phases[4].name));
+        faults[2].missed_trigger = true;
+        assert!(omitted_after(&faults).unwrap().starts_with(SNAPSHOT));
     }
 
     #[test]
