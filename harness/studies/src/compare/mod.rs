@@ -212,11 +212,16 @@ impl<'a> Field<'a> {
         )
     }
 
-    /// Adds the findings and warnings of a run that measured a failover time. Its faults differ from those of the other
-    /// systems, so it counts for no figure.
+    /// Adds the findings, warnings and failure of a run that measured a failover time. Its faults differ from those of the
+    /// other systems, so it counts for no figure.
     fn add_calibration(&mut self, planned: &PlannedRun, child: &ChildRun) {
         let label = self.plan.entrants[planned.entrant].label();
         child.add_to(&mut self.assessments, &label);
+        if let Some(cause) = pacing::incomplete(child) {
+            self.notes.push(format!(
+                "A run that measured the failover time of {label} did not complete: {cause}"
+            ));
+        }
         let results = child.stored.as_ref().map(|stored| &stored.results);
         let Some(results) = results.filter(|it| !it.assessment.findings.is_empty()) else {
             return;
@@ -440,7 +445,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_violation_in_the_calibration_run_fails_the_comparison() {
+    fn a_comparison_keeps_what_its_calibration_run_observed() {
         let store = tempfile::tempdir().unwrap();
         let options = ComparisonOptions {
             named: vec!["raft".to_owned()],
@@ -471,6 +476,15 @@ mod tests {
         assert_eq!(violated.assessments["raft"].findings.len(), 1);
         let warned = compare(crate::samples::warned());
         assert!(warned.runs.is_empty() && !warned.assessments["raft"].warnings.is_empty());
+        let mut stalled = crate::samples::run(&[]);
+        stalled.stalled_on_busy_host = true;
+        let is_noted = |results| {
+            compare(results)
+                .notes
+                .iter()
+                .any(|it| it.contains("did not complete"))
+        };
+        assert!(is_noted(stalled) && !is_noted(crate::samples::warned()));
     }
 
     #[test]

@@ -11,8 +11,8 @@ use super::contestants::Entrant;
 use super::plan::{Plan, PlannedRun};
 use super::scenarios::{Scenario, Subject};
 use crate::calibrate;
-use crate::executor::Batches;
 use crate::executor::stalls::is_stalled;
+use crate::executor::{Batches, Stored};
 use crate::failure::Result;
 use crate::output;
 use crate::schedule_file;
@@ -24,7 +24,7 @@ const NOT_MEASURED: &str = "note: no failover happened. If it takes over a minut
                             `failover = false` in the system file";
 
 /// The longest failover time of the systems, if the default faults are too short for it. A third-party system that states none is
-/// measured in a short run. That run is added to `kept` if it has a finding or a warning.
+/// measured in a short run. That run is added to `kept` if it has a finding or a warning, or did not complete.
 ///
 /// # Errors
 /// [`Failure::Host`](crate::failure::Failure::Host) if that run cannot be started.
@@ -138,18 +138,27 @@ fn measure_once(
     let results = child.stored.as_ref().map(|stored| &stored.results);
     let time = results.and_then(calibrate::failover_time);
     // A rare bug may not recur in the other runs.
-    if results.is_some_and(|it| !it.assessment.findings.is_empty() || !it.assessment.warnings.is_empty()) {
+    let has_observation =
+        results.is_some_and(|it| !it.assessment.findings.is_empty() || !it.assessment.warnings.is_empty());
+    if has_observation || incomplete(&child).is_some() {
         kept.push((run, child));
-    } else if results.is_none_or(|it| it.verdict == RunVerdict::HarnessError || is_stalled(it)) {
-        let cause = results.map_or(&child.stderr, |it| &it.reason);
-        output::note(&format!(
-            "  the run in {} did not complete: {cause}",
-            store.display()
-        ));
     } else {
         let _ = (fs::remove_dir_all(&store), fs::remove_file(&file));
     }
     Ok(time)
+}
+
+/// Why a run that was to measure a failover time did not complete, unless a finding explains it.
+pub(super) fn incomplete(child: &ChildRun) -> Option<String> {
+    let Some(Stored {
+        results, directory, ..
+    }) = &child.stored
+    else {
+        return Some(format!("it produced no results; its output: {}", child.stderr));
+    };
+    let has_failed = results.verdict == RunVerdict::HarnessError || is_stalled(results);
+    (has_failed && results.assessment.findings.is_empty())
+        .then(|| format!("{}; the run is {}", results.reason, directory.display()))
 }
 
 /// A note with the median of each system's failover times, if there are at least two systems with any.
