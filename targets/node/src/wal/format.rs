@@ -12,6 +12,8 @@ use std::ops::Range;
 const MAGIC: [u8; 8] = *b"SBRNWAL1";
 const MARKER: [u8; 4] = *b"rec\x01";
 const RECORD_HEAD: usize = 12;
+/// The unit that a disk writes atomically.
+const SECTOR: usize = 512;
 
 /// The length of a segment's header in bytes.
 pub(super) const HEADER_BYTES: usize = 20;
@@ -22,7 +24,7 @@ pub(super) const MAX_RECORD_BYTES: usize = 256 * 1024 * 1024;
 /// Where the reading of a segment ended otherwise than at its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Damage {
-    /// From `offset` to the end nothing is readable: the write was cut short.
+    /// What follows `offset` was never synced, and only a part of it reached the disk.
     TornTail { offset: usize },
     /// The header, or what lies at `offset`, was persisted and is unreadable now.
     Corrupt { offset: usize },
@@ -64,7 +66,9 @@ pub(super) fn scan(bytes: &[u8]) -> (Vec<Range<usize>>, Option<Damage>) {
     }
     let damage = if offset == bytes.len() && bytes.len() >= base {
         None
-    } else if offset < base || any_record_after(bytes, offset) {
+    } else if offset < base
+        || next_record(bytes, offset).is_some_and(|next| !has_unwritten_sector(bytes, offset..next))
+    {
         Some(Damage::Corrupt { offset })
     } else {
         Some(Damage::TornTail { offset })
@@ -90,9 +94,17 @@ fn record_at(bytes: &[u8], offset: usize) -> Option<Range<usize>> {
     good.then_some(payload)
 }
 
-/// Whether a whole record begins anywhere behind the bad one at `offset`, whose length is not to be trusted.
-fn any_record_after(bytes: &[u8], offset: usize) -> bool {
-    (offset + 1..bytes.len()).any(|at| bytes[at..].starts_with(&MARKER) && record_at(bytes, at).is_some())
+/// Where the first whole record begins after the bad one at `offset`, whose length cannot be trusted.
+fn next_record(bytes: &[u8], offset: usize) -> Option<usize> {
+    (offset + 1..bytes.len()).find(|&at| bytes[at..].starts_with(&MARKER) && record_at(bytes, at).is_some())
+}
+
+/// Whether these unreadable bytes include a sector that an append did not reach. It reads as zeros, except for what
+/// was synced before.
+fn has_unwritten_sector(bytes: &[u8], unreadable: Range<usize>) -> bool {
+    let ends = ((unreadable.start + 1).next_multiple_of(SECTOR)..=unreadable.end).step_by(SECTOR);
+    ends.map(|end| &bytes[unreadable.start.max(end - SECTOR)..end])
+        .any(|sector| sector.iter().all(|&byte| byte == 0))
 }
 
 fn checksum(len: [u8; 4], payload: &[u8]) -> u32 {
@@ -188,6 +200,28 @@ mod tests {
             read(&bytes),
             (PAYLOADS.to_vec(), Some(Damage::TornTail { offset: ends[4] }))
         );
+    }
+
+    #[test]
+    fn an_append_that_lost_any_of_its_sectors_is_a_torn_tail() {
+        let mut bytes = header(HEADER_BYTES as u64).to_vec();
+        let mut ends = vec![HEADER_BYTES];
+        while bytes.len() < 4 * SECTOR {
+            append_record(&mut bytes, |out| out.extend_from_slice(&[7; 29]));
+            ends.push(bytes.len());
+        }
+        for &synced in &ends[..ends.len() - 1] {
+            for sector in synced / SECTOR..4 {
+                let lost = synced.max(sector * SECTOR)..(sector + 1) * SECTOR;
+                let offset = *ends.iter().rfind(|&&end| end <= lost.start).unwrap();
+                let mut torn = bytes.clone();
+                torn[lost.clone()].fill(0);
+                assert_eq!(scan(&torn).1, Some(Damage::TornTail { offset }), "{lost:?}");
+            }
+        }
+        // Zeros that end within a sector are not the result of a torn write.
+        bytes[SECTOR..2 * SECTOR - 1].fill(0);
+        assert!(matches!(scan(&bytes).1, Some(Damage::Corrupt { .. })));
     }
 
     proptest! {

@@ -4,11 +4,12 @@
 //! - [`Segment`] is the file: created and replaced under a temporary name, so that it is whole or absent.
 //! - [`Writer`] is the thread that appends: many batches, one `fdatasync`.
 //!
-//! **A torn tail and corruption are told apart.** A crash can cut short only what was never reported as
-//! persisted, which lies at the end: a bad record with nothing readable after it is such a tail, and is cut off.
-//! A bad record *before* a readable one, or inside the part that was synced before the segment got its name, was
-//! persisted and is now lost. To go on without it would break promises made to other nodes, so opening fails.
-//! (The write of one group may reach the disk out of order; a hole in it is refused as well, the safe side.)
+//! A crash can damage only the unsynced end of the log, which recovery truncates. A bad record belongs to that torn
+//! tail if nothing readable follows it, or if it includes a sector of zeros: the sectors of one write may reach the
+//! disk in any order. As in etcd, a synced sector that a faulty disk has zeroed looks the same.
+//!
+//! Any other bad record was persisted and is now lost, and so is one in the part that was synced before the segment
+//! got its name. Continuing without it would break promises made to other nodes, so opening fails.
 
 mod format;
 mod segment;
