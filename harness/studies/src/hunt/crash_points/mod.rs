@@ -347,8 +347,7 @@ impl CrashPoints {
         let finished: Vec<_> = self.running.extract_if(.., |(of, ..)| *of == seed).collect();
         for (_, ids, crash) in &finished {
             let record = |id| faults.iter().find(|it| it.id as usize == id);
-            let is_injected =
-                |id| record(id).is_some_and(|it| it.proven && it.trigger.is_some() && it.rejection.is_none());
+            let is_injected = |id| record(id).is_some_and(|it| it.proven && it.trigger.is_some());
             let has_missed = is_injected(ids.start) && record(ids.end - 1).is_none();
             let point = &self.points[crash.point];
             let is_background = self.is_background(point);
@@ -360,9 +359,11 @@ impl CrashPoints {
                 continue;
             }
             let point = &mut self.points[crash.point];
-            let is_late = |id| record(id).is_some_and(|it| it.missed_trigger);
-            // After an outage that was too short for its phase, only the background work performs such an operation.
-            let is_misplaced = is_late(ids.end - 1) || is_background && is_late(ids.start);
+            // An action that was rejected may have been interrupted by the crash. Like a short outage, it leaves the phase in
+            // doubt only if the background work performs the same operation.
+            let is_doubtful = |it: &FaultRecord| it.missed_trigger || it.rejection.is_some();
+            let is_misplaced = record(ids.end - 1).is_some_and(|it| it.missed_trigger)
+                || is_background && record(ids.start).is_some_and(is_doubtful);
             if is_complete && !is_misplaced && ids.clone().all(is_injected) {
                 self.coincidences.remove(&crash.point);
                 *(if crash.of_all {
@@ -524,28 +525,32 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_is_not_covered_if_its_phase_did_not_happen() {
+    fn a_crash_in_a_doubtful_phase_is_covered_only_if_background_work_cannot_explain_it() {
         let (field, times) = (Field::unrestricted("raft"), (Times::FAST, u64::MAX));
-        let is_covered_after = |outage: FaultRecord| {
+        let is_covered_after = |provocation: &FaultRecord, steady_path| {
             let mut crashes = CrashPoints::new(&field, 1);
             let survey = crashes.next(&field, times, true).unwrap();
-            let events = [None, Some(2)].map(|fault| event(fault, 2, FileOp::Create, "snapshot", 1));
+            let events = [(None, steady_path), (Some(2), "snapshot")]
+                .map(|(fault, path)| event(fault, 2, FileOp::Create, path, 1));
             crashes.learn(survey.seed, &[fault(2)], &events, true);
             crashes
                 .waiting
                 .retain(|it| crashes.points[it.point].phase == SNAPSHOT);
             let trial = crashes.next(&field, times, true).unwrap();
-            crashes.learn(trial.seed, &[outage, fault(1)], &[], true);
+            crashes.learn(trial.seed, &[provocation.clone(), fault(1)], &[], true);
             crashes.points.iter().any(|it| it.one)
         };
-        assert!(is_covered_after(fault(0)));
-        assert!(!is_covered_after(FaultRecord {
+        assert!(is_covered_after(&fault(0), "snapshot"));
+        let too_short = FaultRecord {
             missed_trigger: true,
             ..fault(0)
-        }));
-        assert!(!is_covered_after(FaultRecord {
-            rejection: Some("not permitted".to_owned()),
+        };
+        let rejected = FaultRecord {
+            rejection: Some("connection reset".to_owned()),
             ..fault(0)
-        }));
+        };
+        for provocation in [too_short, rejected] {
+            assert!(!is_covered_after(&provocation, "snapshot") && is_covered_after(&provocation, "wal"));
+        }
     }
 }
