@@ -33,7 +33,7 @@ const EVERY: u64 = 4;
 /// A system that starts within this time gets its first such run as late as a bundled one. That run saturates the CPUs,
 /// which would delay the first turn of all other strategies.
 pub(super) const QUICK_START_MS: u64 = 1_500;
-/// Only light runs are made while crash points have had more than this share of the CPU time.
+/// Only light runs are made while those with heavy writes have had more than this share of the CPU time.
 const SHARE_MAX: f64 = 0.25;
 const STEADY: &str = "steady";
 const ELECTION: &str = "election";
@@ -105,8 +105,8 @@ pub(super) struct CrashPoints {
     random: Random,
     /// Every so many runs are theirs.
     every: u64,
-    /// The CPU time of those runs.
-    pub(super) cpu_seconds: f64,
+    /// The CPU time of their runs with heavy writes.
+    heavy_cpu_seconds: f64,
 }
 
 impl CrashPoints {
@@ -118,7 +118,7 @@ impl CrashPoints {
             } else {
                 EVERY
             },
-            cpu_seconds: 0.0,
+            heavy_cpu_seconds: 0.0,
             points: Vec::new(),
             coincidences: BTreeSet::new(),
             survey: Survey::default(),
@@ -193,7 +193,15 @@ impl CrashPoints {
     pub(super) fn affords_writes(&self, cpu_seconds: f64) -> bool {
         // The cost of a run in progress is not known yet.
         !self.running.iter().any(|(.., crash)| self.needs_writes(*crash))
-            && self.cpu_seconds <= SHARE_MAX * cpu_seconds
+            && self.heavy_cpu_seconds <= SHARE_MAX * cpu_seconds
+    }
+
+    /// Counts the CPU time of a finished run against that share, if it is one of these. Call it before [`Self::learn`].
+    pub(super) fn charge(&mut self, seed: u64, cpu_seconds: f64) {
+        let mut crashes = self.running.iter().filter(|(of, ..)| *of == seed);
+        if self.survey.is_running(seed) || crashes.any(|(.., crash)| self.needs_writes(*crash)) {
+            self.heavy_cpu_seconds += cpu_seconds;
+        }
     }
 
     /// The next run, for which there are `left_ms`; `None` if there is none now.
@@ -552,5 +560,24 @@ mod tests {
         for provocation in [too_short, rejected] {
             assert!(!is_covered_after(&provocation, "snapshot") && is_covered_after(&provocation, "wal"));
         }
+    }
+
+    #[test]
+    fn light_runs_do_not_use_up_the_share_of_heavy_ones() {
+        let (field, times) = (Field::unrestricted("raft"), (Times::FAST, u64::MAX));
+        let events = [
+            event(None, 1, FileOp::Write, "wal", 1),
+            event(Some(0), 2, FileOp::Rename, "epoch", 1),
+        ];
+        let mut crashes = CrashPoints::new(&field, 1);
+        let mut affords_writes_after = |may_be_heavy, cpu_seconds| {
+            let trial = crashes.next(&field, times, may_be_heavy).unwrap();
+            crashes.charge(trial.seed, cpu_seconds);
+            crashes.learn(trial.seed, &[fault(0)], &events, true);
+            crashes.affords_writes(100.0)
+        };
+        assert!(affords_writes_after(true, 20.0), "the survey");
+        assert!(affords_writes_after(false, 50.0));
+        assert!(!affords_writes_after(true, 10.0));
     }
 }

@@ -157,9 +157,9 @@ impl Search<'_> {
                 "note: the nodes do not sync their files under load, so faults no longer wait for a sync",
             );
         }
+        self.crash_points.charge(trial.seed, cpu_seconds);
         let is_systematic = self.crash_points.learn(trial.seed, faults, &file_events, is_test);
         if is_systematic {
-            self.crash_points.cpu_seconds += cpu_seconds;
             self.field.election_steps = self.crash_points.election_steps();
             self.field.compaction_steps = self.crash_points.compaction_steps();
         }
