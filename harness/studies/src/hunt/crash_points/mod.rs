@@ -356,7 +356,8 @@ impl CrashPoints {
         for (_, ids, crash) in &finished {
             let record = |id| faults.iter().find(|it| it.id as usize == id);
             let is_injected = |id| record(id).is_some_and(|it| it.proven && it.trigger.is_some());
-            let has_missed = is_injected(ids.start) && record(ids.end - 1).is_none();
+            let is_doubtful = record(ids.start).is_some_and(|it| it.missed_trigger || it.rejection.is_some());
+            let has_missed = is_injected(ids.start) && !is_doubtful && record(ids.end - 1).is_none();
             let point = &self.points[crash.point];
             let is_background = self.is_background(point);
             // A node may install a snapshot with the operations of its background work.
@@ -369,9 +370,8 @@ impl CrashPoints {
             let point = &mut self.points[crash.point];
             // An action that was rejected may have been interrupted by the crash. Like a short outage, it leaves the phase in
             // doubt only if the background work performs the same operation.
-            let is_doubtful = |it: &FaultRecord| it.missed_trigger || it.rejection.is_some();
-            let is_misplaced = record(ids.end - 1).is_some_and(|it| it.missed_trigger)
-                || is_background && record(ids.start).is_some_and(is_doubtful);
+            let is_misplaced =
+                record(ids.end - 1).is_some_and(|it| it.missed_trigger) || is_background && is_doubtful;
             if is_complete && !is_misplaced && ids.clone().all(is_injected) {
                 self.coincidences.remove(&crash.point);
                 *(if crash.of_all {
@@ -490,27 +490,35 @@ mod tests {
 
     #[test]
     fn background_work_is_a_steady_point_and_not_one_of_the_phase_that_it_overlapped() {
-        let field = Field::unrestricted("raft");
-        let times = Times::FAST;
-        let mut crashes = CrashPoints::new(&field, 1);
-        let survey = crashes.next(&field, (times, u64::MAX), true).unwrap();
+        let (field, times) = (Field::unrestricted("raft"), (Times::FAST, u64::MAX));
         let switch = |node, healed| FileEvent {
             healed,
             ..event(Some(0), node, FileOp::Rename, "wal", 1)
         };
-        crashes.learn(
-            survey.seed,
-            &[fault(0)],
-            &[switch(1, false), switch(2, true)],
-            true,
-        );
         let phases = |crashes: &CrashPoints| Vec::from_iter(crashes.points().into_iter().map(|it| it.phase));
-        assert_eq!(phases(&crashes), [STEADY, "start-up"]);
         // The restarts are injected, but the crashes 1 and 3 after them are not.
-        let light = crashes.next(&field, (times, u64::MAX), false).unwrap();
-        crashes.learn(light.seed, &[0, 2].map(fault), &[], true);
-        assert!(crashes.next(&field, (times, u64::MAX), false).is_none());
-        let heavy = crashes.next(&field, (times, u64::MAX), true).unwrap();
+        let after_missed_crashes = |rejection: Option<&str>| {
+            let mut crashes = CrashPoints::new(&field, 1);
+            let survey = crashes.next(&field, times, true).unwrap();
+            crashes.learn(
+                survey.seed,
+                &[fault(0)],
+                &[switch(1, false), switch(2, true)],
+                true,
+            );
+            assert_eq!(phases(&crashes), [STEADY, "start-up"]);
+            let light = crashes.next(&field, times, false).unwrap();
+            let restarts = [0, 2].map(|id| FaultRecord {
+                rejection: rejection.map(str::to_owned),
+                ..fault(id)
+            });
+            crashes.learn(light.seed, &restarts, &[], true);
+            crashes
+        };
+        assert_eq!(phases(&after_missed_crashes(Some("busy"))), [STEADY, "start-up"]);
+        let mut crashes = after_missed_crashes(None);
+        assert!(crashes.next(&field, times, false).is_none());
+        let heavy = crashes.next(&field, times, true).unwrap();
         crashes.learn(heavy.seed, &[0, 1].map(fault), &[], true);
         assert_eq!(phases(&crashes), [STEADY]);
         assert!(!crashes.has_more());
