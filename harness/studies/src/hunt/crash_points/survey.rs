@@ -60,10 +60,10 @@ impl Survey {
     pub(super) fn limit(&self) -> Option<Limit> {
         (!self.omitted.is_empty()).then(|| {
             let detail = format!(
-                "the survey of crash points did not reach these phases: {}",
+                "the survey of crash points did not complete these phases: {}",
                 self.omitted.join(", ")
             );
-            let advice = "raise --budget or lower --jobs, and check that the system accepts its actions";
+            let advice = "raise --budget or lower --jobs; an action must succeed, and `snapshot` needs 6,000 writes during an outage";
             Limit::of_run("unsurveyed-phases", detail, Some(advice.to_owned()))
         })
     }
