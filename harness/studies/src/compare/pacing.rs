@@ -140,7 +140,9 @@ fn measure_once(
     // A rare bug may not recur in the other runs.
     let has_observation =
         results.is_some_and(|it| !it.assessment.findings.is_empty() || !it.assessment.warnings.is_empty());
-    if has_observation || incomplete(&child).is_some() {
+    let failure =
+        incomplete(&child).inspect(|cause| output::note(&format!("  the run did not complete: {cause}")));
+    if has_observation || failure.is_some() {
         kept.push((run, child));
     } else {
         let _ = (fs::remove_dir_all(&store), fs::remove_file(&file));
