@@ -10,7 +10,7 @@ use super::combinations::{Counts, State};
 use super::crashes;
 use super::episodes::{Episodes, Shape};
 use super::field::Field;
-use super::loads::Load;
+use super::loads::{Load, weaker_levels};
 use super::pacing::Times;
 use super::pairs::Pairs;
 use super::steps::Steps;
@@ -51,6 +51,8 @@ pub(super) struct Generator {
     turn: usize,
     /// How many of them had the strategy `crashes`.
     crash_runs: usize,
+    /// How many had the strategy `contention`.
+    contention_runs: usize,
     pub(super) pairs: Pairs,
     pub(super) steps: Steps,
 }
@@ -65,6 +67,7 @@ impl Generator {
             turns,
             turn: 0,
             crash_runs: 0,
+            contention_runs: 0,
             pairs: Pairs::default(),
             steps: Steps::new(field),
         }
@@ -352,14 +355,27 @@ impl Generator {
         let mut workloads = field.workloads.clone();
         workloads
             .retain(|it| !field.is_driverless() && it.ops.is_none_or(|ops| ops.model.has_transactions()));
-        let workload = (!workloads.is_empty()).then(|| self.random.choose(&workloads))?;
+        // Random choices favor the strongest isolation level, so every second run takes the next of the others.
+        let weaker = weaker_levels(field, &workloads);
+        self.contention_runs += 1;
+        let due = (self.contention_runs.is_multiple_of(2) && !weaker.is_empty())
+            .then(|| weaker[(self.contention_runs / 2 - 1) % weaker.len()]);
+        let workload = match due {
+            Some((workload, _)) => workload,
+            None => (!workloads.is_empty()).then(|| self.random.choose(&workloads))?,
+        };
         let load = match workload.ops {
             Some(_) => Load::Conflicts,
             None => Load::HotKeys,
         };
+        let mut load = load.flags(field, workload, &[], 0, &mut self.random);
+        if let Some((_, level)) = due {
+            load.retain(|(flag, _)| flag != "read-mode");
+            load.push(("read-mode".to_owned(), level.to_owned()));
+        }
         Some(Trial {
             nodes: field.sizes[0],
-            load: load.flags(field, workload, &[], 0, &mut self.random),
+            load,
             load_ms,
             ..Trial::default()
         })
@@ -528,5 +544,20 @@ mod tests {
         assert_eq!(Vec::from_iter(events.iter().map(|it| it.id)), [0, 1, 2, 3, 4]);
         assert!(events.windows(2).all(|pair| pair[0].stop_ms < pair[1].start_ms));
         assert!(events[4].stop_ms < trial.load_ms);
+    }
+
+    #[test]
+    fn contention_tests_every_workload_at_every_weaker_isolation_level() {
+        let field = Field::unrestricted("mariadb");
+        let mut generator = Generator::new(1, &field, vec![Strategy::Contention]);
+        let loads = Vec::from_iter((0..18).map(|_| generator.contention(&field, LOAD_MS).unwrap().load));
+        for workload in ["list-append", "rw-register"] {
+            for level in ["repeatable-read", "read-committed", "read-uncommitted"] {
+                let flags = [("workload", workload), ("read-mode", level)]
+                    .map(|(flag, value)| (flag.to_owned(), value.to_owned()));
+                let has_both = |load: &Vec<_>| flags.iter().all(|flag| load.contains(flag));
+                assert!(loads.iter().any(has_both), "{workload} at {level}");
+            }
+        }
     }
 }

@@ -274,6 +274,21 @@ pub(super) fn read_modes(field: &Field, kinds: &[FaultKind]) -> Vec<&'static str
     Vec::from_iter(std::collections::BTreeSet::from_iter(modes.map(|mode| mode.name)))
 }
 
+/// Each of these workloads with each of its isolation levels but the first.
+pub(super) fn weaker_levels(
+    field: &Field,
+    workloads: &[&'static Workload],
+) -> Vec<(&'static Workload, &'static str)> {
+    if !field.system.properties().driver.has_isolation_levels() {
+        return Vec::new();
+    }
+    let levels = |&workload: &&'static Workload| {
+        let modes = usable_modes(field, workload, &[], 0).into_iter().skip(1);
+        modes.map(move |mode| (workload, mode.name))
+    };
+    workloads.iter().flat_map(levels).collect()
+}
+
 /// The read modes whose claims must hold under these types of fault.
 fn usable_modes(
     field: &Field,
