@@ -37,6 +37,10 @@ pub const REGISTER_DELETE: Operations = Operations {
 
 /// One in this many updates is a delete.
 const DELETE_ONE_IN: u64 = 3;
+/// The first keys are retired early: key 0 after `FIRST_PARTS` of the `PARTS` of its operations, and each later key after one more.
+/// Nothing overwrites a retired key, so its final read shows a loss that updates would hide on the keys in use.
+const FIRST_PARTS: u64 = 4;
+const PARTS: u64 = 64;
 
 struct Registers {
     random: Random,
@@ -66,7 +70,8 @@ impl Registers {
         let slot = self.random.below(self.live.len() as u64) as usize;
         let (key, ops) = self.live[slot];
         self.live[slot].1 += 1;
-        if ops + 1 >= self.mix.ops_per_key {
+        let parts = PARTS.min(FIRST_PARTS + key);
+        if ops + 1 >= self.mix.ops_per_key.saturating_mul(parts) / PARTS {
             self.live[slot] = (self.next_key, 0);
             self.next_key += 1;
         }
@@ -122,5 +127,29 @@ impl OpGenerator for Registers {
         let key = *self.unread.range(start..).next().or(self.unread.first())?;
         self.final_reads.insert(thread, key);
         Some(read(key))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn some_early_values_are_never_overwritten() {
+        let mix = crate::ops::mix();
+        for seed in 0..100 {
+            let mut generator = (REGISTER_DELETE.generator)(&mix, seed);
+            let mut last_updates = BTreeMap::new();
+            for index in 0..1_000 {
+                let op = generator.next(Thread(0), false);
+                if op.f == "write" {
+                    last_updates.insert(op.request.unwrap()["key"].as_u64(), (index, op.value));
+                }
+            }
+            let is_early_value = |(index, value): &(u32, Value)| *index < 200 && !value.is_null();
+            assert!(last_updates.values().any(is_early_value), "seed {seed}");
+        }
     }
 }
