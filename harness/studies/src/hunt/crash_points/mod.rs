@@ -109,6 +109,17 @@ pub(super) struct CrashPoints {
     heavy_cpu_seconds: f64,
 }
 
+/// What the crash points need to know of a finished run.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Outcome<'a> {
+    /// The faults that it injected, if it could be checked.
+    pub(super) faults: &'a [FaultRecord],
+    pub(super) events: &'a [FileEvent],
+    /// Whether it served its clients, recovered, and read its data back. Only then is a crash covered.
+    pub(super) is_complete: bool,
+    pub(super) cpu_seconds: f64,
+}
+
 impl CrashPoints {
     pub(super) fn new(field: &Field, seed: u64) -> Self {
         Self {
@@ -194,14 +205,6 @@ impl CrashPoints {
         // The cost of a run in progress is not known yet.
         !self.running.iter().any(|(.., crash)| self.needs_writes(*crash))
             && self.heavy_cpu_seconds <= SHARE_MAX * cpu_seconds
-    }
-
-    /// Counts the CPU time of a finished run against that share, if it is one of these. Call it before [`Self::learn`].
-    pub(super) fn charge(&mut self, seed: u64, cpu_seconds: f64) {
-        let mut crashes = self.running.iter().filter(|(of, ..)| *of == seed);
-        if self.survey.is_running(seed) || crashes.any(|(.., crash)| self.needs_writes(*crash)) {
-            self.heavy_cpu_seconds += cpu_seconds;
-        }
     }
 
     /// The next run, for which there are `left_ms`; `None` if there is none now.
@@ -331,15 +334,18 @@ impl CrashPoints {
         faults
     }
 
-    /// Takes a finished run into account, with the faults that it injected if it could be checked. Returns whether it was one of these.
-    /// A crash is covered only if its run `is_complete`: it served its clients, recovered, and read its data back.
-    pub(super) fn learn(
-        &mut self,
-        seed: u64,
-        faults: &[FaultRecord],
-        events: &[FileEvent],
-        is_complete: bool,
-    ) -> bool {
+    /// Takes a finished run into account. Returns whether it was one of these.
+    pub(super) fn learn(&mut self, seed: u64, run: Outcome<'_>) -> bool {
+        let Outcome {
+            faults,
+            events,
+            is_complete,
+            cpu_seconds,
+        } = run;
+        let mut crashes = self.running.iter().filter(|(of, ..)| *of == seed);
+        if self.survey.is_running(seed) || crashes.any(|(.., crash)| self.needs_writes(*crash)) {
+            self.heavy_cpu_seconds += cpu_seconds;
+        }
         if let Some(points) = self.survey.finish(seed, &self.phases, faults, events) {
             self.points = points;
             let crashes = |point| {
@@ -443,6 +449,15 @@ mod tests {
         }
     }
 
+    fn complete<'a>(faults: &'a [FaultRecord], events: &'a [FileEvent]) -> Outcome<'a> {
+        Outcome {
+            faults,
+            events,
+            is_complete: true,
+            cpu_seconds: 0.0,
+        }
+    }
+
     #[test]
     fn a_slow_bootstrap_does_not_use_up_a_short_budget() {
         let times = Times {
@@ -460,13 +475,22 @@ mod tests {
         for (is_complete, missed_trigger) in [(false, false), (true, true), (true, false)] {
             let mut crashes = CrashPoints::new(&field, 1);
             let survey = crashes.next(&field, (times, u64::MAX), true).unwrap();
-            crashes.learn(survey.seed, &[], &[event(None, 2, FileOp::Write, "wal", 1)], true);
+            crashes.learn(
+                survey.seed,
+                complete(&[], &[event(None, 2, FileOp::Write, "wal", 1)]),
+            );
             let trial = crashes.next(&field, (times, u64::MAX), true).unwrap();
             let faults = [0, 1].map(|id| FaultRecord {
                 missed_trigger,
                 ..fault(id)
             });
-            crashes.learn(trial.seed, &faults, &[], is_complete);
+            crashes.learn(
+                trial.seed,
+                Outcome {
+                    is_complete,
+                    ..complete(&faults, &[])
+                },
+            );
             assert_eq!(
                 [crashes.points[0].one, crashes.points[0].all],
                 [is_complete && !missed_trigger; 2]
@@ -481,7 +505,7 @@ mod tests {
             let mut crashes = CrashPoints::new(&field, 1);
             let survey = crashes.next(&field, (times, u64::MAX), true).unwrap();
             let events = ["a", "b", "c"].map(|path| event(None, 1, FileOp::Rename, path, 1));
-            crashes.learn(survey.seed, &[], &events, true);
+            crashes.learn(survey.seed, complete(&[], &events));
             let trial = crashes.next(&field, (times, runs * run_ms(times)), true);
             trial.unwrap().schedule.events.len()
         };
@@ -502,9 +526,7 @@ mod tests {
             let survey = crashes.next(&field, times, true).unwrap();
             crashes.learn(
                 survey.seed,
-                &[fault(0)],
-                &[switch(1, false), switch(2, true)],
-                true,
+                complete(&[fault(0)], &[switch(1, false), switch(2, true)]),
             );
             assert_eq!(phases(&crashes), [STEADY, "start-up"]);
             let light = crashes.next(&field, times, false).unwrap();
@@ -512,14 +534,14 @@ mod tests {
                 rejection: rejection.map(str::to_owned),
                 ..fault(id)
             });
-            crashes.learn(light.seed, &restarts, &[], true);
+            crashes.learn(light.seed, complete(&restarts, &[]));
             crashes
         };
         assert_eq!(phases(&after_missed_crashes(Some("busy"))), [STEADY, "start-up"]);
         let mut crashes = after_missed_crashes(None);
         assert!(crashes.next(&field, times, false).is_none());
         let heavy = crashes.next(&field, times, true).unwrap();
-        crashes.learn(heavy.seed, &[0, 1].map(fault), &[], true);
+        crashes.learn(heavy.seed, complete(&[0, 1].map(fault), &[]));
         assert_eq!(phases(&crashes), [STEADY]);
         assert!(!crashes.has_more());
     }
@@ -530,13 +552,13 @@ mod tests {
         let mut crashes = CrashPoints::new(&field, 1);
         let survey = crashes.next(&field, times, true).unwrap();
         let events = [None, Some(2)].map(|fault| event(fault, 2, FileOp::Create, "snapshot", 1));
-        crashes.learn(survey.seed, &[fault(2)], &events, true);
+        crashes.learn(survey.seed, complete(&[fault(2)], &events));
         crashes
             .waiting
             .retain(|it| crashes.points[it.point].phase == SNAPSHOT);
         // The outages are injected, but the crashes 1 and 3 after them are not.
         let trial = crashes.next(&field, times, true).unwrap();
-        crashes.learn(trial.seed, &[0, 2].map(fault), &[], true);
+        crashes.learn(trial.seed, complete(&[0, 2].map(fault), &[]));
         assert!(crashes.has_more() && crashes.points().iter().any(|it| it.phase == SNAPSHOT));
     }
 
@@ -548,12 +570,12 @@ mod tests {
             let survey = crashes.next(&field, times, true).unwrap();
             let events = [(None, steady_path), (Some(2), "snapshot")]
                 .map(|(fault, path)| event(fault, 2, FileOp::Create, path, 1));
-            crashes.learn(survey.seed, &[fault(2)], &events, true);
+            crashes.learn(survey.seed, complete(&[fault(2)], &events));
             crashes
                 .waiting
                 .retain(|it| crashes.points[it.point].phase == SNAPSHOT);
             let trial = crashes.next(&field, times, true).unwrap();
-            crashes.learn(trial.seed, &[provocation.clone(), fault(1)], &[], true);
+            crashes.learn(trial.seed, complete(&[provocation.clone(), fault(1)], &[]));
             crashes.points.iter().any(|it| it.one)
         };
         assert!(is_covered_after(&fault(0), "snapshot"));
@@ -580,8 +602,13 @@ mod tests {
         let mut crashes = CrashPoints::new(&field, 1);
         let mut affords_writes_after = |may_be_heavy, cpu_seconds| {
             let trial = crashes.next(&field, times, may_be_heavy).unwrap();
-            crashes.charge(trial.seed, cpu_seconds);
-            crashes.learn(trial.seed, &[fault(0)], &events, true);
+            crashes.learn(
+                trial.seed,
+                Outcome {
+                    cpu_seconds,
+                    ..complete(&[fault(0)], &events)
+                },
+            );
             crashes.affords_writes(100.0)
         };
         assert!(affords_writes_after(true, 20.0), "the survey");

@@ -17,6 +17,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::verdict::evidence::FAILOVER;
 
+use crate::hunt::crash_points::Outcome;
 use crate::hunt::effort::has_served;
 use crate::hunt::record::{Failed, alike};
 use crate::hunt::seen::sights_of;
@@ -61,7 +62,13 @@ impl Search<'_> {
         self.governor
             .observe(self.pacing.failover_time().map(|time| time.0));
         let Some(stored) = stored else {
-            self.crash_points.learn(trial.seed, &[], &[], false);
+            self.crash_points.learn(
+                trial.seed,
+                Outcome {
+                    cpu_seconds,
+                    ..Outcome::default()
+                },
+            );
             let unchecked = unchecked_run(&self.directory.join(TRIED), trial.seed);
             if let Some(run) = &unchecked {
                 self.observed.add_unchecked(run, "it ended without results");
@@ -157,8 +164,13 @@ impl Search<'_> {
                 "note: the nodes do not sync their files under load, so faults no longer wait for a sync",
             );
         }
-        self.crash_points.charge(trial.seed, cpu_seconds);
-        let is_systematic = self.crash_points.learn(trial.seed, faults, &file_events, is_test);
+        let outcome = Outcome {
+            faults,
+            events: &file_events,
+            is_complete: is_test,
+            cpu_seconds,
+        };
+        let is_systematic = self.crash_points.learn(trial.seed, outcome);
         if is_systematic {
             self.field.election_steps = self.crash_points.election_steps();
             self.field.compaction_steps = self.crash_points.compaction_steps();
