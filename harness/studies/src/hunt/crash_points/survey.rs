@@ -8,6 +8,7 @@ use splitbrain_reports::results::FaultRecord;
 use super::phases::Phase;
 use super::{ATTEMPTS_MAX, CrashPoint, DOWN_MS, SNAPSHOT, STEADY};
 use crate::hunt::field::Field;
+use crate::hunt::loads::MISSED_WRITES;
 use crate::hunt::pacing::Times;
 use crate::workload::Random;
 
@@ -63,8 +64,10 @@ impl Survey {
                 "the survey of crash points did not complete these phases: {}",
                 self.omitted.join(", ")
             );
-            let advice = "raise --budget or lower --jobs; an action must succeed, and `snapshot` needs 6,000 writes during an outage";
-            Limit::of_run("unsurveyed-phases", detail, Some(advice.to_owned()))
+            let advice = format!(
+                "raise --budget or lower --jobs; an action must succeed, and `snapshot` needs {MISSED_WRITES} writes during an outage"
+            );
+            Limit::of_run("unsurveyed-phases", detail, Some(advice))
         })
     }
 }
@@ -204,15 +207,22 @@ mod tests {
     }
 
     #[test]
-    fn a_survey_omits_the_actions_that_exceed_its_time() {
+    fn a_survey_omits_and_reports_the_actions_that_exceed_its_time() {
         let field = Field::unrestricted("etcd");
-        for (left_ms, fits) in [(1_000, false), (u64::MAX, true)] {
-            let faults = schedule_within(&field, left_ms);
-            assert_eq!(
-                faults.iter().any(|it| it.variant.kind() == FaultKind::Action),
-                fits
+        let phases = Phase::all(&field);
+        let omitted_within = |left_ms| {
+            let faults = Vec::from_iter(
+                (0..)
+                    .zip(schedule_within(&field, left_ms))
+                    .map(|(id, _)| fault(id)),
             );
-        }
+            let mut survey = Survey::default();
+            assert!(survey.start(1));
+            survey.finish(1, &phases, &faults, &[]).unwrap();
+            survey.limit().map(|limit| limit.detail)
+        };
+        assert_eq!(omitted_within(u64::MAX), None);
+        assert!(omitted_within(1_000).unwrap().contains("defragment"));
     }
 
     #[test]
