@@ -66,6 +66,11 @@ impl ChildRun {
         }
     }
 
+    /// What to report if it has no results.
+    pub(super) fn missing_results(&self) -> String {
+        format!("the run produced no results; its output: {}", self.stderr)
+    }
+
     /// Its entry in `comparison.json`.
     pub(super) fn summary(&self, contestant: &str, test: &Test, comparison: &ComparisonFolder) -> Run {
         let mut run = Run {
@@ -74,7 +79,7 @@ impl ChildRun {
             observers: test.requested_observers() as u64,
             seed: test.seed,
             verdict: RunVerdict::HarnessError,
-            reason: format!("the run produced no results; its output: {}", self.stderr),
+            reason: self.missing_results(),
             report: None,
             command: test.command.clone(),
             ok: 0,

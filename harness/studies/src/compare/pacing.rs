@@ -141,7 +141,7 @@ fn measure_once(
     let has_observation =
         results.is_some_and(|it| !it.assessment.findings.is_empty() || !it.assessment.warnings.is_empty());
     let failure =
-        incomplete(&child).inspect(|cause| output::note(&format!("  the run did not complete: {cause}")));
+        incomplete(&child).inspect(|cause| output::note(&format!("  the measurement failed: {cause}")));
     if has_observation || failure.is_some() {
         kept.push((run, child));
     } else {
@@ -156,7 +156,7 @@ pub(super) fn incomplete(child: &ChildRun) -> Option<String> {
         results, directory, ..
     }) = &child.stored
     else {
-        return Some(format!("it produced no results; its output: {}", child.stderr));
+        return Some(child.missing_results());
     };
     let has_failed = results.verdict == RunVerdict::HarnessError || is_stalled(results);
     (has_failed && results.assessment.findings.is_empty())
