@@ -10,7 +10,7 @@ use super::combinations::{Counts, State};
 use super::crashes;
 use super::episodes::{Episodes, Shape};
 use super::field::Field;
-use super::loads::{Load, weaker_levels};
+use super::loads::{Load, contended};
 use super::pacing::Times;
 use super::pairs::Pairs;
 use super::steps::Steps;
@@ -51,8 +51,8 @@ pub(super) struct Generator {
     turn: usize,
     /// How many of them had the strategy `crashes`.
     crash_runs: usize,
-    /// How many had the strategy `contention`.
-    contention_runs: usize,
+    /// The position in the cycle of the strategy `contention`.
+    contention_turn: u64,
     pub(super) pairs: Pairs,
     pub(super) steps: Steps,
 }
@@ -67,7 +67,8 @@ impl Generator {
             turns,
             turn: 0,
             crash_runs: 0,
-            contention_runs: 0,
+            // A short hunt does not complete the cycle, so each seed starts elsewhere, but at the first isolation level.
+            contention_turn: seed.wrapping_mul(2),
             pairs: Pairs::default(),
             steps: Steps::new(field),
         }
@@ -352,27 +353,15 @@ impl Generator {
 
     /// `None` if no workload has keys to contend for.
     fn contention(&mut self, field: &Field, load_ms: u64) -> Option<Trial> {
-        let mut workloads = field.workloads.clone();
-        workloads
-            .retain(|it| !field.is_driverless() && it.ops.is_none_or(|ops| ops.model.has_transactions()));
-        // Random choices favor the strongest isolation level, so every second run takes the next of the others.
-        let weaker = weaker_levels(field, &workloads);
-        self.contention_runs += 1;
-        let due = (self.contention_runs.is_multiple_of(2) && !weaker.is_empty())
-            .then(|| weaker[(self.contention_runs / 2 - 1) % weaker.len()]);
-        let workload = match due {
-            Some((workload, _)) => workload,
-            None => (!workloads.is_empty()).then(|| self.random.choose(&workloads))?,
+        let cycle = contended(field);
+        let (workload, level) = cycle[self.contention_turn.checked_rem(cycle.len() as u64)? as usize];
+        self.contention_turn = self.contention_turn.wrapping_add(1);
+        let random = &mut self.random;
+        let load = match (workload.ops, level) {
+            (Some(_), _) => Load::Conflicts.flags_in_mode(field, (workload, level), &[], 0, random),
+            (None, Some(_)) => Load::HotKeys.flags_in_mode(field, (workload, level), &[], 0, random),
+            (None, None) => Load::HotKeys.flags(field, workload, &[], 0, random),
         };
-        let load = match workload.ops {
-            Some(_) => Load::Conflicts,
-            None => Load::HotKeys,
-        };
-        let mut load = load.flags(field, workload, &[], 0, &mut self.random);
-        if let Some((_, level)) = due {
-            load.retain(|(flag, _)| flag != "read-mode");
-            load.push(("read-mode".to_owned(), level.to_owned()));
-        }
         Some(Trial {
             nodes: field.sizes[0],
             load,
@@ -547,12 +536,17 @@ mod tests {
     }
 
     #[test]
-    fn contention_tests_every_workload_at_every_weaker_isolation_level() {
+    fn contention_tests_every_workload_at_every_isolation_level() {
         let field = Field::unrestricted("mariadb");
         let mut generator = Generator::new(1, &field, vec![Strategy::Contention]);
         let loads = Vec::from_iter((0..18).map(|_| generator.contention(&field, LOAD_MS).unwrap().load));
         for workload in ["list-append", "rw-register"] {
-            for level in ["repeatable-read", "read-committed", "read-uncommitted"] {
+            for level in [
+                "serializable",
+                "repeatable-read",
+                "read-committed",
+                "read-uncommitted",
+            ] {
                 let flags = [("workload", workload), ("read-mode", level)]
                     .map(|(flag, value)| (flag.to_owned(), value.to_owned()));
                 let has_both = |load: &Vec<_>| flags.iter().all(|flag| load.contains(flag));

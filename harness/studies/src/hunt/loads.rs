@@ -32,6 +32,9 @@ const TIMEOUT_MIN_MS: u64 = 80;
 const LATENCY_MAX_MS: u64 = 20;
 const LATENCIES_PER_WAIT: u64 = 20;
 
+/// A workload, and its read mode or isolation level unless it has all together.
+pub(super) type WorkloadInMode<'a> = (&'a Workload, Option<&'static str>);
+
 /// A type of load on registers. For other workloads, it only limits the rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Load {
@@ -69,6 +72,19 @@ impl Load {
         observers: u16,
         random: &mut Random,
     ) -> Vec<(String, String)> {
+        let mode = self.read_mode(field, workload, kinds, observers, random);
+        self.flags_in_mode(field, (workload, mode), kinds, observers, random)
+    }
+
+    /// The same with a given read mode; `None` for all together.
+    pub(super) fn flags_in_mode(
+        self,
+        field: &Field,
+        (workload, mode): WorkloadInMode<'_>,
+        kinds: &[FaultKind],
+        observers: u16,
+        random: &mut Random,
+    ) -> Vec<(String, String)> {
         let (properties, mut flags) = (field.system.properties(), Vec::new());
         let mut set = |flag: &str, value: &dyn ToString| flags.push((flag.to_owned(), value.to_string()));
         set("workload", &workload.name);
@@ -78,7 +94,7 @@ impl Load {
             }
             return flags;
         }
-        if let Some(mode) = self.read_mode(field, workload, kinds, observers, random) {
+        if let Some(mode) = mode {
             // Quorum reads may renew a lease until the very moment at which the leader is cut off. Not every read mode does.
             let mut others = usable_modes(field, workload, kinds, observers);
             others.retain(|it| {
@@ -236,10 +252,7 @@ impl Load {
         let is_untested = |mode: &&ReadModeInfo| field.untested.read_modes.contains(&mode.name);
         let has_untested = self == Self::Varied && modes.iter().any(is_untested);
         modes.retain(|mode| !has_untested || is_untested(mode));
-        // The default level, which is listed first, is usually the strongest.
-        if self == Self::Conflicts && random.below(2) == 0 {
-            modes.truncate(1);
-        }
+
         let is_alone = field.system.properties().driver.has_isolation_levels()
             || matches!(
                 self,
@@ -274,19 +287,24 @@ pub(super) fn read_modes(field: &Field, kinds: &[FaultKind]) -> Vec<&'static str
     Vec::from_iter(std::collections::BTreeSet::from_iter(modes.map(|mode| mode.name)))
 }
 
-/// Each of these workloads with each of its isolation levels but the first.
-pub(super) fn weaker_levels(
-    field: &Field,
-    workloads: &[&'static Workload],
-) -> Vec<(&'static Workload, &'static str)> {
-    if !field.system.properties().driver.has_isolation_levels() {
-        return Vec::new();
+/// The cycle of the runs in which clients contend for keys. It has each workload at each isolation level.
+/// The first level is usually the strongest, and therefore has every second run.
+pub(super) fn contended(field: &Field) -> Vec<WorkloadInMode<'static>> {
+    let mut workloads = field.workloads.clone();
+    workloads.retain(|it| !field.is_driverless() && it.ops.is_none_or(|ops| ops.model.has_transactions()));
+    let (mut strongest, mut weaker) = (Vec::new(), Vec::new());
+    for workload in workloads {
+        let mut levels = usable_modes(field, workload, &[], 0);
+        levels.retain(|_| field.system.properties().driver.has_isolation_levels());
+        strongest.push((workload, levels.first().map(|level| level.name)));
+        weaker.extend(levels.iter().skip(1).map(|level| (workload, Some(level.name))));
     }
-    let levels = |&workload: &&'static Workload| {
-        let modes = usable_modes(field, workload, &[], 0).into_iter().skip(1);
-        modes.map(move |mode| (workload, mode.name))
-    };
-    workloads.iter().flat_map(levels).collect()
+    if weaker.is_empty() {
+        return strongest;
+    }
+    let pairs = strongest.iter().cycle().zip(weaker.iter().cycle());
+    let pairs = pairs.take(strongest.len().max(weaker.len()));
+    pairs.flat_map(|(strong, weak)| [*strong, *weak]).collect()
 }
 
 /// The read modes whose claims must hold under these types of fault.
