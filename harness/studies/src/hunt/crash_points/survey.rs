@@ -65,7 +65,7 @@ impl Survey {
                 self.omitted.join(", ")
             );
             let advice = format!(
-                "raise --budget or lower --jobs; an action must succeed, and `snapshot` needs {MISSED_WRITES} writes during an outage"
+                "an action must succeed and fit into --budget; `snapshot` needs {MISSED_WRITES} writes during an outage, so lower --jobs"
             );
             Limit::of_run("unsurveyed-phases", detail, Some(advice))
         })
