@@ -3,8 +3,8 @@
 //! Each client has a process of its own. It is never killed after a timeout, because it may be slow to start: the client waits
 //! for the late response instead, and sends nothing until then.
 
-use std::fs::OpenOptions;
-use std::io;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Seek as _};
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -63,6 +63,10 @@ struct Process {
     _child: Child,
     stdin: ChildStdin,
     stdout: ChildStdout,
+    /// Its standard error. All processes append to one file, but only the writes of this one move this offset.
+    log: File,
+    /// The size of that file when it started.
+    log_size_before: u64,
     received: LineBuffer,
     /// The bytes of the last request that are not sent yet.
     unsent: Vec<u8>,
@@ -100,11 +104,12 @@ impl Pool {
             .find(|host| host.addr(to.addr.port()) == to.addr)
             .unwrap_or(own);
         let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
+        let log_size_before = log.metadata()?.len();
         let mut child = program
             .command()
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(log)
+            .stderr(log.try_clone()?)
             .spawn()?;
         let mut process = Process {
             node,
@@ -113,6 +118,8 @@ impl Pool {
             stdin: child.stdin.take().expect("it is piped"),
             stdout: child.stdout.take().expect("it is piped"),
             _child: child,
+            log,
+            log_size_before,
             received: LineBuffer::new(RESPONSE_BYTES_MAX),
             unsent: Vec::new(),
             last_msg_id: 0,
@@ -141,13 +148,30 @@ impl Pool {
         Ok(process)
     }
 
-    /// Explains why a process cannot be used, with the end of its log.
-    fn failure(&self, error: &io::Error) -> String {
-        let log = std::fs::read(&self.log).unwrap_or_default();
-        let log = String::from_utf8_lossy(&log);
-        let last = log.lines().rfind(|line| !line.trim().is_empty());
-        let last = last
-            .map(|line| format!(" ({})", transcript::excerpt(line.as_bytes())))
+    /// The last line that a process wrote to its standard error.
+    fn last_line(&self, process: &Process) -> Option<String> {
+        let log = std::fs::read(&self.log).ok()?;
+        let end = match (&process.log).stream_position().ok()? {
+            0 if log.len() as u64 == process.log_size_before => return None,
+            // A program that opens /dev/stderr has another offset, so the end of the file is the best estimate.
+            0 => log.len(),
+            offset => log.len().min(offset as usize),
+        };
+        // A secret in a partial line would not be masked.
+        let rest = log[end.saturating_sub(1)..]
+            .iter()
+            .position(|byte| *byte == b'\n');
+        let mut lines = log[..rest.map_or(log.len(), |rest| end + rest)].split(|byte| *byte == b'\n');
+        lines
+            .rfind(|line| !line.trim_ascii().is_empty())
+            .map(transcript::excerpt)
+    }
+
+    /// Explains why a process cannot be used.
+    fn failure(&self, process: &Process, error: &io::Error) -> String {
+        let last = self
+            .last_line(process)
+            .map(|line| format!(" ({line})"))
             .unwrap_or_default();
         match error.kind() {
             io::ErrorKind::Unsupported => error.to_string(),
@@ -277,14 +301,14 @@ impl Connection for Lease {
         let Some(process) = &mut self.process else {
             return call.error(ErrorCode::NODE_NOT_FOUND, "the client program has exited");
         };
-        let result = process.call(&self.client, call).await;
+        let error = match process.call(&self.client, call).await {
+            Ok(completion) => return completion,
+            Err(error) => self.pool.failure(process, &error),
+        };
         // A response that cannot be decoded may hold a value from the server.
         let is_response = process.has_invalid_response && process.last_msg_id > 1;
-        result.unwrap_or_else(|error| {
-            self.process = None;
-            let code = if is_response { MALFORMED } else { CLIENT_FAILED };
-            call.error(code, self.pool.failure(&error))
-        })
+        self.process = None;
+        call.error(if is_response { MALFORMED } else { CLIENT_FAILED }, error)
     }
 
     fn is_usable(&self) -> bool {

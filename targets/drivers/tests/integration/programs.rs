@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::SocketAddr;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use splitbrain_drivers::wire::{Outcome, RequestBody};
 use splitbrain_drivers::{Call, Completion, Driver as _};
 
@@ -53,6 +53,47 @@ async fn host_selects_the_port_of_a_node_that_shares_its_address() {
     let init: Value = serde_json::from_slice(&init).unwrap();
     assert_eq!(init["dest"], "n2");
     assert_eq!(init["body"]["port"], 7002);
+}
+
+/// The error of each client whose program runs one of these commands. Each has exited before the next one starts.
+async fn errors_after(commands: &[&str]) -> Vec<String> {
+    let script = r#"read -r line; line=${line#*<}; eval "${line%<*}""#;
+    let client = json!({"driver": "command", "command": ["sh", "-c", script]});
+    let logs = tempfile::tempdir().unwrap();
+    let (driver, at) = configure_host(&client, &host(unused_addr()), 7000, logs.path(), None);
+    let (mut connections, mut errors) = (Vec::new(), Vec::new());
+    for command in commands {
+        // The program finds its command in the client's name.
+        connections.push(driver.connect(at, &format!("<{command}<")).await.unwrap());
+    }
+    let call = Call {
+        body: RequestBody::Other {
+            body: Map::new(),
+            is_read: true,
+        },
+        timeout: at.timeout,
+    };
+    for mut connection in connections {
+        let text = connection.call(&call).await.text;
+        errors.push(text.split(';').next().unwrap().replace("the client program ", ""));
+    }
+    errors
+}
+
+#[tokio::test]
+async fn the_exit_of_a_program_is_reported_with_its_own_last_line() {
+    let errors = errors_after(&["echo one >&2", "echo two >&2", "true"]).await;
+    assert_eq!(errors, ["exited (one)", "exited (two)", "exited"]);
+}
+
+#[tokio::test]
+async fn a_program_may_open_its_standard_error_by_name() {
+    for command in [
+        "echo the cause >>/dev/stderr",
+        "echo up >&2; echo the cause >/dev/stderr",
+    ] {
+        assert_eq!(errors_after(&[command]).await, ["exited (the cause)"]);
+    }
 }
 
 /// Performs an update with the `Client` of a Python workload. Returns its completion and the client's log.
