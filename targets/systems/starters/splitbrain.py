@@ -10,6 +10,8 @@ of the server. If a stored value cannot be decoded, return it as text instead of
 
 from __future__ import annotations
 
+import contextlib
+import io
 import json
 import os
 import socketserver
@@ -164,7 +166,16 @@ def _reserve_output() -> Callable[[bytes], object]:
     """Returns the function that sends a response. Anything that is printed from now on goes to the log instead."""
     responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0)
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
+    if sys.excepthook is sys.__excepthook__:
+        sys.excepthook = _report_exception
     return responses.write
+
+
+def _report_exception(*error: Any) -> None:
+    """All clients share the log. Python's own hook writes in pieces, between which another client could write."""
+    with contextlib.redirect_stderr(io.StringIO()) as text:
+        sys.__excepthook__(*error)
+    sys.stderr.write(text.getvalue())
 
 
 def _serve_lines(connect: Callable[[Node], Store], lines: Iterable[bytes], send: Callable[[bytes], object]) -> None:
