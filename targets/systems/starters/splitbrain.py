@@ -164,7 +164,8 @@ def serve(store: Store | Callable[[Node], Store], host: str, port: int = 7000) -
 
 def _reserve_output() -> Callable[[bytes], object]:
     """Returns the function that sends a response. Anything that is printed from now on goes to the log instead."""
-    responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0)
+    # The harness reads the log when this pipe closes, so it must stay open until the reason for an exit is printed.
+    responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0, closefd=False)
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
     if sys.excepthook is sys.__excepthook__:
         sys.excepthook = _report_exception
