@@ -30,6 +30,8 @@ pub(crate) struct Server {
     /// An earlier state, for stale reads.
     replica: Store,
     next_replica: Store,
+    /// What `loses-data` keeps.
+    survivors: Store,
     journal: File,
     requests: u64,
     updates: u64,
@@ -69,6 +71,7 @@ impl Server {
             replica: store.clone(),
             next_replica: store.clone(),
             store,
+            survivors: Store::default(),
             journal,
             requests: 0,
             updates: 0,
@@ -108,7 +111,7 @@ impl Server {
                 response
             }
             ("loses-data", _) if self.is_loss_due(request) => {
-                (self.store, self.has_lost_data) = (Store::default(), true);
+                (self.store, self.has_lost_data) = (std::mem::take(&mut self.survivors), true);
                 self.store.apply(request)
             }
             (_, true) => self.update(request)?,
@@ -139,8 +142,13 @@ impl Server {
         }
         self.updates += 1;
         let response = self.store.apply(request);
+        // Decrements are never lost, because they could cancel out the lost increments.
+        let survives = request["delta"].as_i64().is_some_and(|delta| delta < 0);
+        if survives {
+            self.survivors.apply(request);
+        }
         // The tests kill the process, which the page cache survives. Without the write, nothing does.
-        if self.defect != "no-sync" && response["type"] != "error" {
+        if (survives || self.defect != "no-sync") && response["type"] != "error" {
             self.journal.write_all(format!("{request}\n").as_bytes())?;
         }
         Ok(response)
