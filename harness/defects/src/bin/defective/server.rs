@@ -131,7 +131,9 @@ impl Server {
     fn is_loss_due(&self, request: &Value) -> bool {
         // A consumer cannot distinguish a loss from a delay until a later update reuses a position.
         let is_stream = matches!(request["type"].as_str(), Some("put" | "send"));
-        let delay = if is_stream { LOAD / 2 } else { LOAD };
+        // `unique-ids` has no final reads. A suite, whose elements are strings, starts its load late.
+        let is_early = is_stream || request["type"] == "generate" || request["element"].is_string();
+        let delay = if is_early { LOAD / 2 } else { LOAD };
         !self.has_lost_data && self.first_update.is_some_and(|at| at.elapsed() >= delay)
     }
 
