@@ -21,8 +21,8 @@ fn changed_soon_after(nemesis: &str, node: &str, at_ns: u64) -> bool {
 fn a_stale_read_names_the_node_that_answered_its_role_its_term_and_the_fault() {
     // The isolated leader responds to reads long after the election, but steps down before the partition heals.
     let workspace = Workspace::with_faults(&["partition isolated-leader 1s 6s"]);
-    let options =
-        "--read-mode leader-local --claim linearizable --option leader-quorum-timeout-ms=3000 --keys 5";
+    // With `leader-local`, its successor could be stale first. This mutant waits for a commit in its own term.
+    let options = "--mutant read-index-without-heartbeat --read-mode read-index --option leader-quorum-timeout-ms=3000 --keys 5";
     let (results, said) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 7s"), 1);
     assert_eq!(results.verdict, RunVerdict::Violation, "{said}");
     // If the partition interrupts a write, only another read can show that the first stale value was overwritten.
