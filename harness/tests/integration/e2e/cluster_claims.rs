@@ -17,8 +17,9 @@ fn replicas_with_different_data_are_a_violation() {
     let workspace = Workspace::with_faults(&["partition isolated-leader 1s 3500ms"]);
     let options =
         "zab --mutant diff-skips-one --option snapshot-threshold-txns=4000000000 --key-distribution uniform";
+    // Skipping a compare-and-set that fails would be harmless.
     let (results, output) = workspace.run(
-        &format!("{options} --keys 5000 --schedule faults.toml --time-limit 5s"),
+        &format!("{options} --keys 5000 --mix read=1,write=1 --schedule faults.toml --time-limit 5s"),
         1,
     );
     assert!(violated(&results).contains(&"replication"), "{output}");
