@@ -152,7 +152,7 @@ impl Tonight<'_> {
         test: &Reproducer,
         deadline: Duration,
     ) -> Result<Option<(Replay, PathBuf)>> {
-        if executor.elapsed() + test.duration() > deadline || executor.interrupted().is_some() {
+        if executor.elapsed() + test.wall_time() > deadline || executor.interrupted().is_some() {
             return Ok(None);
         }
         let command = self.command(test, &test.target, &case.bug.id)?;
@@ -212,7 +212,7 @@ impl Tonight<'_> {
     fn try_without_faults(&mut self, executor: &mut Batches, case: &Case<'_>) -> Result<Option<Reduced>> {
         let mut test = case.original.without_faults();
         // Time for one run with the faults remains.
-        let deadline = case.deadline.saturating_sub(test.duration());
+        let deadline = case.deadline.saturating_sub(test.wall_time());
         for _ in 0..CONTROL_RUNS {
             match self.attempt(executor, case, &test, deadline)? {
                 // This failure selects the test, so it does not count.
