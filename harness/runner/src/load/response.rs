@@ -4,6 +4,7 @@ use serde_json::Value as Json;
 use splitbrain_checker::history::{Action, Answer, NodeName, Outcome, Value, Version};
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::Completion;
+use splitbrain_drivers::secrets::redact;
 use splitbrain_service::wire::{self, Era, ErrorCode, ReplyBody};
 
 use crate::history::Response;
@@ -51,6 +52,7 @@ pub fn interpret(
         },
         (body, _) => Some(format!("does not match the request: {body:?}")),
     };
+    let malformed = malformed.map(|problem| redact(&problem).into_owned());
     if let Some(problem) = &malformed {
         response = Response {
             outcome: match op.effect {

@@ -162,3 +162,42 @@ fn a_name_error_in_a_python_client_is_an_error_and_no_finding() {
     assert_contains(&output, &["NameError", "misspelled"]);
     assert_eq!(latest(&workspace).assessment.findings, []);
 }
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn a_secret_in_an_unexpected_response_is_not_stored() {
+    let workspace = Workspace::new();
+    workspace.write(
+        "system.toml",
+        r#"name = 'mine'
+        nodes = 1
+        workloads = ['echo']
+        process = [{ command = ['sleep', '600'] }]
+        read-mode = [{ name = 'read', claim = 'linearizable' }]
+        client = { driver = 'command', command = ['python3', '{{ dir }}/client.py', "{{ secret('PASSWORD') }}"] }"#,
+    );
+    workspace.write(
+        "client.py",
+        "import json, sys
+for line in sys.stdin:
+    request = json.loads(line)['body']
+    body = dict(type=request['type'] + '_ok', role='leader', term=0, committed=0, applied=0, last=0)
+    if request['type'] == 'echo':
+        body = dict(type='read_ok', value=sys.argv[1])
+    print(json.dumps(dict(src='n1', dest='c1', body=dict(body, in_reply_to=request['msg_id']))), flush=True)
+",
+    );
+    let mut run = workspace.command("run system.toml --concurrency 1 --rate 50 --time-limit 2s --seed 1");
+    assert!(
+        !run.env("PASSWORD", "correct-horse")
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+    let history = workspace.read("store/latest/history.jsonl");
+    assert!(
+        history.contains("[secret]") && !history.contains("correct-horse"),
+        "{history}"
+    );
+}
