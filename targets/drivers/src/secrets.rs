@@ -28,6 +28,14 @@ pub(crate) fn add(secret: &str) {
         .for_each(add);
     // Python's `repr`, which some exceptions apply to their arguments.
     add_form(&secret.replace('\\', r"\\").replace('\'', r"\'"));
+    // Its `repr` of bytes, which escapes a single quote only if both kinds occur.
+    let bytes = secret
+        .as_bytes()
+        .escape_ascii()
+        .to_string()
+        .replace(r#"\""#, "\"");
+    add_form(&bytes);
+    add_form(&bytes.replace(r"\'", "'"));
     for form in json_forms(secret) {
         add_form(&form);
     }
@@ -155,6 +163,10 @@ mod tests {
     fn a_secret_is_masked_in_a_python_literal() {
         add("o'c\"k");
         assert_eq!(redact(r#"KeyError: 'o\'c"k'"#), "KeyError: '[secret]'");
+        add("dö'r");
+        assert_eq!(redact(r#"b"d\xc3\xb6'r""#), r#"b"[secret]""#);
+        add("tö'\"r");
+        assert_eq!(redact(r#"b't\xc3\xb6\'"r'"#), "b'[secret]'");
     }
 
     #[test]
