@@ -167,6 +167,9 @@ def _reserve_output() -> Callable[[bytes], object]:
     # The harness reads the log when this pipe closes, so it must stay open until the reason for an exit is printed.
     responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0, closefd=False)
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        # Otherwise, it would be written at the exit, after the reason for that exit.
+        sys.stdout.reconfigure(line_buffering=True)
     if sys.excepthook is sys.__excepthook__:
         sys.excepthook = _report_exception
     return responses.write

@@ -102,7 +102,10 @@ async fn invoke(source: &str) -> (Completion, String) {
     let file = dir.path().join("workload.py");
     fs::write(&file, source).unwrap();
     let mut host = host(unused_addr());
-    host.env = vec![("PYTHONPATH".to_owned(), "../systems/starters".to_owned())];
+    let env = [("PYTHONPATH", "../systems/starters"), ("PYTHONUNBUFFERED", "")];
+    host.env = env
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .into();
     let words = [
         "python3",
         "-B",
@@ -157,4 +160,13 @@ async fn a_failed_assertion_leaves_the_outcome_unknown_and_logs_its_location() {
 async fn the_message_of_an_exception_is_not_escaped() {
     let (completion, _) = invoke(&workload(r#"raise OSError('"it\'s"')"#)).await;
     assert_eq!(completion.text, r#"OSError: "it's""#);
+}
+
+#[tokio::test]
+#[ignore = "needs python3; run make test-systems"]
+async fn earlier_output_does_not_replace_the_reason_for_an_exit() {
+    for (statement, reason) in [("misspelled", "(NameError: "), ("exit('no token')", "(no token)")] {
+        let (completion, _) = invoke(&workload(&format!("print('debugging'); {statement}"))).await;
+        assert!(completion.text.contains(reason), "{completion:?}");
+    }
 }
