@@ -214,6 +214,8 @@ def _serve_lines(connect: Callable[[Node], Store], lines: Iterable[bytes], send:
 def _connect(connect: Callable[[Node], Store], node: Node) -> Store:
     try:
         store = connect(node)
+    except ClientError:
+        raise
     except Exception as error:
         raise Rejected(f"cannot connect: {_describe(error)}") from error
     if node._ignores_prefix:

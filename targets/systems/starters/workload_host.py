@@ -491,6 +491,14 @@ def serve_model(path: str) -> None:
         responses.write(response.encode() + b"\n")
 
 
+def call_client(function: Callable[..., Any], *arguments: Any) -> Any:
+    """Calls the workload's client, and ends the run after an exception that no fault can cause."""
+    try:
+        return function(*arguments)
+    except (NameError, UnavailableField) as error:
+        raise splitbrain.ClientError(explain(error)) from error
+
+
 class Client(splitbrain.Store):
     """The workload's `Client` behind the client protocol."""
 
@@ -498,17 +506,16 @@ class Client(splitbrain.Store):
         self.client = client
 
     def status(self) -> splitbrain.Status:
-        status: splitbrain.Status = getattr(self.client, "status", super().status)()
+        status: splitbrain.Status = call_client(getattr(self.client, "status", super().status))
         return status
 
     def other(self, request: Message) -> Message:
         if request["type"] == "setup":
-            getattr(self.client, "setup", lambda: None)()
+            call_client(getattr(self.client, "setup", lambda: None))
             return {}
+        op = PartialOp(request["f"], request["value"], UNKNOWN, None, *[UNAVAILABLE] * 5)
         try:
-            result = self.client.invoke(PartialOp(request["f"], request["value"], UNKNOWN, None, *[UNAVAILABLE] * 5))
-        except (NameError, UnavailableField) as error:
-            raise splitbrain.ClientError(explain(error)) from error
+            result = call_client(self.client.invoke, op)
         except (AssertionError, AttributeError, TypeError, LookupError) as error:
             # A lost connection can cause these too. If the client is wrong, the message alone does not locate the mistake.
             print(explain(error), file=sys.stderr)
@@ -527,7 +534,7 @@ def main() -> None:
         # The workload may print while it is imported.
         send = splitbrain._reserve_output()
         workload = load(path)
-        splitbrain._serve_lines(lambda node: Client(workload.Client(node)), sys.stdin.buffer, send)
+        splitbrain._serve_lines(lambda node: Client(call_client(workload.Client, node)), sys.stdin.buffer, send)
     else:
         try:
             serve_model(path)

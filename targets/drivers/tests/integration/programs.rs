@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 use splitbrain_drivers::wire::{Outcome, RequestBody};
-use splitbrain_drivers::{Call, Completion, Driver as _};
+use splitbrain_drivers::{CLIENT_FAILED, Call, Completion, Driver as _};
 
 use crate::{configure_cluster, configure_host, host, two_hosts};
 
@@ -169,4 +169,12 @@ async fn earlier_output_does_not_replace_the_reason_for_an_exit() {
         let (completion, _) = invoke(&workload(&format!("print('debugging'); {statement}"))).await;
         assert!(completion.text.contains(reason), "{completion:?}");
     }
+}
+
+#[tokio::test]
+#[ignore = "needs python3; run make test-systems"]
+async fn a_name_error_while_connecting_is_not_a_refused_connection() {
+    let (completion, _) = invoke(&workload("return 1").replace("pass", "misspelled")).await;
+    assert_eq!(completion.error, Some(CLIENT_FAILED));
+    assert!(completion.text.contains("NameError"), "{completion:?}");
 }
