@@ -5,6 +5,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Seek as _};
+use std::os::unix::process::ExitStatusExt as _;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -33,6 +34,8 @@ use crate::transcript;
 
 /// The standard error of all processes, in the run's directory.
 const LOG: &str = "clients.log";
+/// How long a process that has closed its output gets to print the reason and exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The driver for a client program.
 #[derive(Clone)]
@@ -60,7 +63,7 @@ struct Process {
     /// The node that it connects to, which `host` in `[client]` can change. Some programs read it only from `dest`.
     server: NodeId,
     key_prefix: String,
-    _child: Child,
+    child: Child,
     stdin: ChildStdin,
     stdout: ChildStdout,
     /// Its standard error. All processes append to one file, but only the writes of this one move this offset.
@@ -117,7 +120,7 @@ impl Pool {
             key_prefix: self.key_prefix.clone(),
             stdin: child.stdin.take().expect("it is piped"),
             stdout: child.stdout.take().expect("it is piped"),
-            _child: child,
+            child,
             log,
             log_size_before,
             received: LineBuffer::new(RESPONSE_BYTES_MAX),
@@ -148,7 +151,7 @@ impl Pool {
         Ok(process)
     }
 
-    /// The last line that a process wrote to its standard error.
+    /// The last line of text that a process wrote to its standard error.
     fn last_line(&self, process: &Process) -> Option<String> {
         let log = std::fs::read(&self.log).ok()?;
         let end = match (&process.log).stream_position().ok()? {
@@ -163,26 +166,31 @@ impl Pool {
             .position(|byte| *byte == b'\n');
         let mut lines = log[..rest.map_or(log.len(), |rest| end + rest)].split(|byte| *byte == b'\n');
         lines
-            .rfind(|line| !line.trim_ascii().is_empty())
+            .rfind(|line| String::from_utf8_lossy(line).contains(char::is_alphanumeric))
             .map(transcript::excerpt)
     }
 
     /// Explains why a process cannot be used.
-    fn failure(&self, process: &Process, error: &io::Error) -> String {
-        let last = self
-            .last_line(process)
-            .map(|line| format!(" ({line})"))
-            .unwrap_or_default();
+    async fn failure(&self, process: &mut Process, error: &io::Error) -> String {
         match error.kind() {
             io::ErrorKind::Unsupported => error.to_string(),
-            io::ErrorKind::InvalidData => {
+            io::ErrorKind::InvalidData => format!(
+                "the client program's output is invalid: {error}; it must write only valid responses to standard output"
+            ),
+            _ => {
+                let status = timeout(EXIT_TIMEOUT, process.child.wait()).await;
+                let signal = status.ok().and_then(|status| status.ok()?.signal());
+                let how = signal.map_or("exited".to_owned(), |signal| {
+                    format!("was killed by signal {signal}")
+                });
+                let last = self
+                    .last_line(process)
+                    .map(|line| format!(" ({line})"))
+                    .unwrap_or_default();
                 format!(
-                    "the client program's output is invalid: {error}; it must write only responses to standard output"
+                    "the client program {how}{last}; correct it or its `command`. Its standard error is in {LOG}"
                 )
             }
-            _ => format!(
-                "the client program exited{last}; correct it or its `command`. Its standard error is in {LOG}"
-            ),
         }
     }
 }
@@ -245,8 +253,10 @@ impl Process {
     fn check_init(&self, response: ReplyBody) -> io::Result<()> {
         match response {
             ReplyBody::Error { text, .. } => {
-                let problem = format!("an error in response to `init`: {text}");
-                Err(io::Error::new(io::ErrorKind::InvalidData, problem))
+                let problem = format!(
+                    "the client program sent an error in response to `init`: {text}; make it connect at the next request instead"
+                );
+                Err(io::Error::new(io::ErrorKind::Unsupported, problem))
             }
             response
                 if self.key_prefix.is_empty() || json_lines::repeats_prefix(&response, &self.key_prefix) =>
@@ -303,7 +313,7 @@ impl Connection for Lease {
         };
         let error = match process.call(&self.client, call).await {
             Ok(completion) => return completion,
-            Err(error) => self.pool.failure(process, &error),
+            Err(error) => self.pool.failure(process, &error).await,
         };
         // A response that cannot be decoded may hold a value from the server.
         let is_response = process.has_invalid_response && process.last_msg_id > 1;
