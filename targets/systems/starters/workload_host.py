@@ -492,10 +492,13 @@ def serve_model(path: str) -> None:
 
 
 def call_client(function: Callable[..., Any], *arguments: Any) -> Any:
-    """Calls the workload's client, and ends the run after an exception that no fault can cause."""
+    """Calls the constructor, `setup` or `status` of the client, and ends the run after an exception that no fault can cause."""
     try:
         return function(*arguments)
-    except (NameError, UnavailableField) as error:
+    except UnboundLocalError:
+        # The cleanup after a refused connection can cause this kind of NameError.
+        raise
+    except NameError as error:
         raise splitbrain.ClientError(explain(error)) from error
 
 
@@ -513,9 +516,10 @@ class Client(splitbrain.Store):
         if request["type"] == "setup":
             call_client(getattr(self.client, "setup", lambda: None))
             return {}
-        op = PartialOp(request["f"], request["value"], UNKNOWN, None, *[UNAVAILABLE] * 5)
         try:
-            result = call_client(self.client.invoke, op)
+            result = self.client.invoke(PartialOp(request["f"], request["value"], UNKNOWN, None, *[UNAVAILABLE] * 5))
+        except (NameError, UnavailableField) as error:
+            raise splitbrain.ClientError(explain(error)) from error
         except (AssertionError, AttributeError, TypeError, LookupError) as error:
             # A lost connection can cause these too. If the client is wrong, the message alone does not locate the mistake.
             print(explain(error), file=sys.stderr)

@@ -183,4 +183,7 @@ async fn a_name_error_while_connecting_is_not_a_refused_connection() {
     let (completion, _) = invoke(&workload("return 1").replace("pass", "misspelled")).await;
     assert_eq!(completion.error, Some(CLIENT_FAILED));
     assert!(completion.text.contains("NameError"), "{completion:?}");
+    // This is what `finally: connection.close()` raises if connecting failed.
+    let (completion, _) = invoke(&workload("return 1").replace("pass", "raise UnboundLocalError")).await;
+    assert_eq!(completion.outcome, Outcome::Fail);
 }
