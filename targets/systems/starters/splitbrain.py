@@ -11,6 +11,7 @@ of the server. If a stored value cannot be decoded, return it as text instead of
 from __future__ import annotations
 
 import contextlib
+import functools
 import io
 import json
 import os
@@ -164,22 +165,23 @@ def serve(store: Store | Callable[[Node], Store], host: str, port: int = 7000) -
 
 def _reserve_output() -> Callable[[bytes], object]:
     """Returns the function that sends a response. Anything that is printed from now on goes to the log instead."""
-    # The harness reads the log when this pipe closes, so it must stay open until the reason for an exit is printed.
-    responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0, closefd=False)
+    responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0)
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
     if isinstance(sys.stdout, io.TextIOWrapper):
         # Otherwise, it would be written at the exit, after the reason for that exit.
         sys.stdout.reconfigure(line_buffering=True)
     if sys.excepthook is sys.__excepthook__:
-        sys.excepthook = _report_exception
+        sys.excepthook = functools.partial(_report_exception, responses.fileno())
     return responses.write
 
 
-def _report_exception(*error: Any) -> None:
+def _report_exception(responses: int, *error: Any) -> None:
     """All clients share the log. Python's own hook writes in pieces, between which another client could write."""
     with contextlib.redirect_stderr(io.StringIO()) as text:
         sys.__excepthook__(*error)
     sys.stderr.write(text.getvalue())
+    # Close the pipe, because a thread of the client library could keep the process alive.
+    os.dup2(sys.stderr.fileno(), responses)
 
 
 def _serve_lines(connect: Callable[[Node], Store], lines: Iterable[bytes], send: Callable[[bytes], object]) -> None:

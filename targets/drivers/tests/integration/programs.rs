@@ -187,3 +187,11 @@ async fn a_name_error_while_connecting_is_not_a_refused_connection() {
     let (completion, _) = invoke(&workload("return 1").replace("pass", "raise UnboundLocalError")).await;
     assert_eq!(completion.outcome, Outcome::Fail);
 }
+
+#[tokio::test]
+#[ignore = "needs python3; run make test-systems"]
+async fn a_thread_does_not_hide_the_failure_of_a_client() {
+    let thread = "import threading; threading.Timer(600, print).start()";
+    let (completion, _) = invoke(&workload(&format!("{thread}; misspelled"))).await;
+    assert_eq!(completion.error, Some(CLIENT_FAILED));
+}
