@@ -492,13 +492,13 @@ def serve_model(path: str) -> None:
 
 
 def call_client(function: Callable[..., Any], *arguments: Any) -> Any:
-    """Calls the constructor, `setup` or `status` of the client, and ends the run after an exception that no fault can cause."""
+    """Calls the client's constructor or `setup`, and ends the run after an exception that no fault can cause."""
     try:
         return function(*arguments)
-    except UnboundLocalError:
-        # The cleanup after a refused connection can cause this kind of NameError.
-        raise
     except NameError as error:
+        # The cleanup after a refused connection can use a variable that was never assigned.
+        if isinstance(error, UnboundLocalError) or error.__context__ is not None:
+            raise
         raise splitbrain.ClientError(explain(error)) from error
 
 
@@ -509,7 +509,7 @@ class Client(splitbrain.Store):
         self.client = client
 
     def status(self) -> splitbrain.Status:
-        status: splitbrain.Status = call_client(getattr(self.client, "status", super().status))
+        status: splitbrain.Status = getattr(self.client, "status", super().status)()
         return status
 
     def other(self, request: Message) -> Message:

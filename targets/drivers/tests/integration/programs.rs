@@ -183,9 +183,14 @@ async fn a_name_error_while_connecting_is_not_a_refused_connection() {
     let (completion, _) = invoke(&workload("return 1").replace("pass", "misspelled")).await;
     assert_eq!(completion.error, Some(CLIENT_FAILED));
     assert!(completion.text.contains("NameError"), "{completion:?}");
-    // This is what `finally: connection.close()` raises if connecting failed.
-    let (completion, _) = invoke(&workload("return 1").replace("pass", "raise UnboundLocalError")).await;
-    assert_eq!(completion.outcome, Outcome::Fail);
+    for failed_connection in [
+        "try: connection = open('')\n        finally: connection.close()",
+        "global shared\n        try: shared = open('')\n        finally: shared.close()",
+    ] {
+        let source = workload("return 1").replace(" pass", &format!("\n        {failed_connection}"));
+        let (completion, _) = invoke(&source).await;
+        assert_eq!(completion.outcome, Outcome::Fail, "{completion:?}");
+    }
 }
 
 #[tokio::test]
