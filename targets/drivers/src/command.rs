@@ -152,10 +152,10 @@ impl Pool {
     }
 
     /// The last line of text that a process wrote to its standard error.
-    fn last_line(&self, process: &Process) -> Option<String> {
+    fn last_line(&self, process: &Process, was_killed: bool) -> Option<String> {
         let log = std::fs::read(&self.log).ok()?;
         let end = match (&process.log).stream_position().ok()? {
-            0 if log.len() as u64 == process.log_size_before => return None,
+            0 if was_killed || log.len() as u64 == process.log_size_before => return None,
             // A program that opens /dev/stderr has another offset, so the end of the file is the best estimate.
             0 => log.len(),
             offset => log.len().min(offset as usize),
@@ -184,7 +184,7 @@ impl Pool {
                     format!("was killed by signal {signal}")
                 });
                 let last = self
-                    .last_line(process)
+                    .last_line(process, signal.is_some())
                     .map(|line| format!(" ({line})"))
                     .unwrap_or_default();
                 format!(

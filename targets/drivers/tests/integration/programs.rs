@@ -88,8 +88,11 @@ async fn the_exit_of_a_program_is_reported_with_its_own_last_line() {
 
 #[tokio::test]
 async fn a_signal_is_reported_and_a_line_without_text_is_skipped() {
-    let errors = errors_after(&["echo syntax error >&2; echo ^ >&2; kill -9 $$"]).await;
-    assert_eq!(errors, ["was killed by signal 9 (syntax error)"]);
+    let errors = errors_after(&["kill -9 $$", "echo syntax error >&2; echo ^ >&2; kill -9 $$"]).await;
+    assert_eq!(
+        errors,
+        ["was killed by signal 9", "was killed by signal 9 (syntax error)"]
+    );
 }
 
 #[tokio::test]
