@@ -1,4 +1,4 @@
-//! `campaign nightly`, on a campaign of one run that always finds stale reads.
+//! `campaign nightly`, on a campaign of one run that always finds a violation.
 
 use std::fs;
 
@@ -7,14 +7,16 @@ use serde_json::Value;
 
 use crate::support::{Workspace, assert_contains, finish, repository, said, signal, wait_until};
 
+/// The nodes exchange no updates during the run, so their reads always lack the elements of the others.
 const CAMPAIGN: &str = "name = 'tiny'
 [[matrix]]
 systems = ['gossip']
 nemeses = [[]]
 nodes = [3]
+workloads = ['set']
 repeats = 1
 time-limit = '2s'
-run = { claim = 'linearizable', rate = 200, keys = 1 }
+run = { claim = 'linearizable', rate = 200, option = ['rumour-fanout=0', 'anti-entropy-ms=3600000'] }
 ";
 
 #[test]
