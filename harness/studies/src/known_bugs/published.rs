@@ -280,14 +280,15 @@ pub const KNOWN_BUGS: &[KnownBug] = &[
         report: "https://github.com/minio/minio/blob/RELEASE.2025-01-20T14-49-07Z/cmd/storage-rest-server.go#L364",
         options: &[
             "--rate=20",
-            "--keys=20",
+            "--concurrency=20",
+            "--keys=40",
             "--key-distribution=uniform",
             "--mix=read=1,write=3",
             "--time-limit=20s",
         ],
         faults: Some(include_str!("schedules/minio-abandoned-put.toml")),
         ends_servers: false,
-        affected_by: &["--op-timeout=240ms"],
+        affected_by: &["--op-timeout=220ms"],
         remedy: &["--op-timeout=10s"],
     },
     KnownBug {
