@@ -1,7 +1,7 @@
 //! Which exits of a node a disk fault explains.
 
 use super::Disk;
-use crate::process::{Cause, Death, LogMark};
+use crate::process::{Cause, Death, ExitClass, LogMark};
 
 /// Extends the excuse of a healed fault until it is dropped.
 pub(crate) struct GracePeriod(Disk);
@@ -29,11 +29,14 @@ impl Disk {
         GracePeriod(self.clone())
     }
 
-    /// Whether a fault of this disk explains an exit. That requires a disk that is corrupted or has rejected requests,
-    /// and a process that then logged a message and exited with a nonzero status, or aborted and named the fault. Any
-    /// other signal, a runtime error or a silent exit is a crash.
+    /// Whether a fault of this disk may account for an exit. That requires a disk that is corrupted or has rejected
+    /// requests. The message of the exit must name that error, or be no crash report and come with a nonzero status.
     #[must_use]
     pub fn excuses(&self, death: &Death) -> bool {
+        self.classify(death).is_some()
+    }
+
+    pub(crate) fn classify(&self, death: &Death) -> Option<ExitClass> {
         let state = self.state();
         let has_rejected = state.refusal.is_some() && state.refused > 0 || state.grace_periods > 0;
         let (is_corrupted, mark) = (state.corrupted, state.logs.clone());
@@ -41,11 +44,21 @@ impl Disk {
         let cause = match (is_corrupted, has_rejected) {
             (true, _) => Cause::Corruption,
             (false, true) => Cause::DiskError,
-            (false, false) => return false,
+            (false, false) => return None,
         };
-        match mark {
-            Some(mark) => cause.explains(death.status, &mark.lines(), mark.is_partial),
-            None => cause.explains(death.status, &death.last_lines, false),
+        let recent = mark
+            .as_ref()
+            .map_or_else(|| death.last_lines.clone(), LogMark::lines);
+        let message = death.message(&recent);
+        if cause.is_named_by(&message) {
+            return Some(ExitClass::Injected);
         }
+        let has_logged = !recent.is_empty() || mark.is_some_and(|mark| mark.is_partial);
+        // A shell reports a signal as 128 plus its number.
+        let is_deliberate = death
+            .status
+            .code()
+            .is_some_and(|code| !matches!(code, 0 | 132..=136));
+        (has_logged && is_deliberate && !message.is_crash_report).then_some(ExitClass::Unexplained)
     }
 }

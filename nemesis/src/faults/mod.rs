@@ -384,14 +384,17 @@ fn runs_again(arena: Arena<'_>, node: Node, before: u32) -> Result<Evidence, Fau
     Ok(evidence)
 }
 
-/// Whether a disk fault, a memory fault or corrupted files explain a node's exit. The node is then restarted, if possible.
+/// Whether a node's exit is declared, or a fault may account for it. The node is then restarted, if possible.
 pub(crate) fn is_excused(arena: Arena<'_>, death: &Death) -> bool {
     let disk = arena.nodes.disk(death.node);
     let is_corrupted = arena
         .nodes
         .data(death.node)
         .is_some_and(|data| data.is_corrupted());
-    is_corrupted || death.is_for_want_of_memory() || disk.is_some_and(|disk| disk.excuses(death))
+    is_corrupted
+        || arena.nodes.is_declared(death)
+        || death.is_for_want_of_memory()
+        || disk.is_some_and(|disk| disk.excuses(death))
 }
 
 /// The current end of a node's logs.

@@ -19,8 +19,8 @@ pub struct Death {
     pub program: Option<String>,
     /// Its exit status.
     pub status: ExitStatus,
-    /// The last lines that it wrote to stderr, or to stdout if stderr is empty. Under a memory fault, a line
-    /// of any log that reports a failed allocation precedes them. So may a `[FATAL]` line of stdout.
+    /// The last lines that it wrote to stdout and stderr, in time order. Under a memory fault, a line of any log that
+    /// reports a failed allocation precedes them.
     pub last_lines: Vec<String>,
     /// Whether it had been denied memory by a fault, and reported a failed allocation since then.
     pub had_no_memory: bool,
@@ -49,7 +49,7 @@ impl Death {
     /// are recognized. A segmentation fault or an unrelated panic of Go is a crash.
     #[must_use]
     pub fn is_for_want_of_memory(&self) -> bool {
-        self.had_no_memory && Cause::Memory.explains(self.status, &self.last_lines, false)
+        self.had_no_memory && Cause::Memory.is_named_by(&self.message(&self.last_lines))
     }
 
     /// The node and its exit status, as a sentence without a full stop.

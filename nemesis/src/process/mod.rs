@@ -9,11 +9,14 @@ mod cause;
 mod clock;
 mod death;
 mod descendants;
+mod exits;
 mod group;
 mod log_mark;
 mod log_tail;
 mod memory;
+mod message;
 mod nodes;
+mod output;
 mod preload;
 mod programs;
 mod reap;
@@ -38,10 +41,12 @@ pub(crate) use cause::Cause;
 pub use clock::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading};
 pub use death::{Death, reported_signal};
 pub use descendants::Exited;
+pub use exits::{ExitClass, RecordedExit, SupervisedExit};
 pub(crate) use log_mark::{LogMark, matches_log};
 pub use log_tail::{fatal_message, last_lines, reason_for_exit, without_colors};
 pub(crate) use memory::LATE_EXIT;
 pub use memory::Memory;
+pub use message::is_program_error;
 pub use nodes::{NodeProcesses, Nodes};
 pub use preload::find_faketime;
 pub use threads::cpu_ticks;
@@ -180,8 +185,10 @@ pub struct NodeProcess {
     logs: LogFiles,
     /// The files to which its programs log, besides their output.
     other_logs: Vec<PathBuf>,
-    /// The sizes of the logs at the last start.
-    logs_before: log_tail::Lengths,
+    output: output::Output,
+    exits: exits::Exits,
+    /// When it is restarted after a declared exit.
+    restart_at: Option<Instant>,
     /// The end of all logs when it was last denied memory.
     logs_at_last_denial: LogMark,
     /// The same, or the mark of the previous memory fault if that could still cause an exit.
@@ -230,7 +237,9 @@ impl NodeProcess {
             other_version: None,
             logs,
             other_logs: Vec::new(),
-            logs_before: log_tail::Lengths::default(),
+            output: output::Output::default(),
+            exits: exits::Exits::default(),
+            restart_at: None,
             logs_at_last_denial: LogMark::default(),
             logs_at_denial: LogMark::default(),
             memory_restored: None,
@@ -328,7 +337,7 @@ impl NodeProcess {
     #[must_use]
     pub fn symptoms(&self) -> (Vec<Exited>, Vec<String>) {
         let others = self.descendants.iter().flat_map(|others| &others.suspects);
-        (others.cloned().collect(), self.logs_before.last_lines(&self.logs))
+        (others.cloned().collect(), self.output.last_lines(&self.logs))
     }
 
     /// The node.
@@ -346,7 +355,8 @@ impl NodeProcess {
         if let State::Up { .. } = self.state {
             return Err(ProcessError::Running(self.node));
         }
-        self.logs_before = log_tail::Lengths::of(&self.logs);
+        self.restart_at = None;
+        self.output.restart(&self.logs);
         self.memory_restored = None;
         self.descendants.iter_mut().for_each(Descendants::restart);
         if let Some(clock) = &self.clock {
@@ -521,11 +531,14 @@ impl NodeProcess {
             .map_err(|source| self.io("reading the threads", source))
     }
 
-    /// Its current state. This call detects unexpected exits.
+    /// Its current state. This call detects unexpected exits, and restarts it after a declared one.
     ///
     /// # Errors
     /// If a system call fails.
     pub fn state(&mut self) -> Result<NodeState, ProcessError> {
+        if self.restart_at.is_some_and(|at| Instant::now() >= at) {
+            self.start()?;
+        }
         self.reap_if_dead()?;
         Ok(match &self.state {
             State::Down => NodeState::Down,

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use super::{
     ClockControl, Death, Exited, Killed, LogFiles, Memory, NodeProcess, NodeState, ProcessError,
-    ThreadStates, Throttle,
+    RecordedExit, ThreadStates, Throttle,
 };
 use crate::data::DataDirectory;
 use crate::disk::Disk;
@@ -95,6 +95,11 @@ pub trait Nodes: Sync {
 
     /// Whether its programs have finished their work and exited, so that a fault would have no effect on it.
     fn has_completed(&self, _node: Node) -> bool {
+        false
+    }
+
+    /// Whether the system file declares this exit. The node is then restarted.
+    fn is_declared(&self, _death: &Death) -> bool {
         false
     }
 
@@ -196,7 +201,7 @@ impl NodeProcesses {
                 Err(error) => killed = killed.and(Err(error)),
             }
         }
-        deaths.retain(|death| !self.is_corrupted(death.node));
+        deaths.retain(|death| !self.is_expected(death));
         (deaths, killed)
     }
 
@@ -211,8 +216,19 @@ impl NodeProcesses {
                 deaths.push(death);
             }
         }
-        deaths.retain(|death| !self.is_corrupted(death.node));
+        deaths.retain(|death| !self.is_expected(death));
         Ok(deaths)
+    }
+
+    fn is_expected(&self, death: &Death) -> bool {
+        self.is_corrupted(death.node) || self.is_declared(death)
+    }
+
+    /// The exits that were not crashes.
+    #[must_use]
+    pub fn exits(&self) -> Vec<RecordedExit> {
+        let of = |node| self.with(node, |process| Ok(process.exits.recorded.clone()));
+        self.nodes().into_iter().flat_map(of).flatten().collect()
     }
 
     /// Whether corrupted files can have affected a node. Its exits are then expected.
@@ -340,6 +356,11 @@ impl Nodes for NodeProcesses {
         self.with(node, |process| Ok(process.clock().cloned()))
             .ok()
             .flatten()
+    }
+
+    fn is_declared(&self, death: &Death) -> bool {
+        self.with(death.node, |process| Ok(process.exits.declares(death)))
+            .unwrap_or_default()
     }
 
     fn ignores_libfaketime(&self, node: Node) -> bool {

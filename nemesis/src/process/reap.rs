@@ -1,10 +1,19 @@
 //! Detecting that a node has exited, and whether that was a crash.
 
-use super::{Cause, Death, Exited, NodeProcess, ProcessError, SIGNAL_PATIENCE, State, descendants};
+use super::group::Group;
+use super::message::Message;
+use super::{
+    Cause, Death, ExitClass, Exited, NodeProcess, ProcessError, SIGNAL_PATIENCE, State, descendants,
+};
+use crate::data::DataDirectory;
 use nix::sys::signal::Signal;
 use splitbrain_clock::real;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
+use std::time::{Duration, Instant};
+
+/// How long a node stays down after a declared exit.
+const RESTART_DELAY: Duration = Duration::from_millis(500);
 
 impl NodeProcess {
     /// Records an exit. After a crash, the remaining processes are killed, because they would interfere with a restart.
@@ -15,25 +24,16 @@ impl NodeProcess {
         };
         let (pid, leaving) = (child.id(), *leaving);
         let group = self.group(pid);
+        self.output.sample(&self.logs);
         let others = self.descendants.as_mut().filter(|_| !leaving);
-        let crashed = others.and_then(|others| others.crashed(group));
-        if crashed.is_some() {
-            let killed = group.signal(Signal::SIGKILL);
-            let killed = killed.and_then(|()| group.end_others(real(SIGNAL_PATIENCE)));
-            killed.map_err(|source| self.io("killing the process group", source))?;
-        }
-        if let (
-            Some(Exited {
-                name,
-                pid,
-                status: Some(status),
-                ..
-            }),
-            State::Up { child, .. },
-        ) = (crashed, &mut self.state)
+        if let Some(Exited {
+            name,
+            pid,
+            status: Some(status),
+            ..
+        }) = others.and_then(|others| others.crashed(group))
         {
-            let reaped = child.wait();
-            reaped.map_err(|source| self.io("waiting for the exit", source))?;
+            self.kill_rest(group)?;
             self.record_death(pid, Some(name), status);
             return Ok(());
         }
@@ -44,7 +44,13 @@ impl NodeProcess {
                     false => group.end_others(real(SIGNAL_PATIENCE))?,
                 })
         };
-        if !is_over().map_err(|source| self.io("watching the process group", source))? {
+        let is_over = is_over().map_err(|source| self.io("watching the process group", source))?;
+        if let Some(death) = self.supervised_crash()? {
+            self.kill_rest(group)?;
+            self.state = State::Died(death);
+            return Ok(());
+        }
+        if !is_over {
             return Ok(());
         }
         let program = self.names_program.then(|| descendants::name_of(pid)).flatten();
@@ -65,27 +71,68 @@ impl NodeProcess {
         }
     }
 
+    fn kill_rest(&mut self, group: Group) -> Result<(), ProcessError> {
+        let killed = group.signal(Signal::SIGKILL);
+        let killed = killed.and_then(|()| group.end_others(real(SIGNAL_PATIENCE)));
+        let reaped = killed.and_then(|_| match &mut self.state {
+            State::Up { child, .. } => child.wait().map(drop),
+            State::Down | State::Died(_) => Ok(()),
+        });
+        reaped.map_err(|source| self.io("killing the process group", source))
+    }
+
+    /// Classifies the new exits of the processes that its supervisor restarts, up to the first crash.
+    fn supervised_crash(&mut self) -> Result<Option<Death>, ProcessError> {
+        loop {
+            let next = self.exits.next_supervised();
+            let Some(exit) = next.map_err(|source| self.io("reading the exits", source))? else {
+                return Ok(None);
+            };
+            let last_lines = self.output.last_lines_between(&self.logs, exit.output);
+            let death = self.death(exit.pid, Some(exit.name.clone()), exit.status, last_lines);
+            if self.classify(&death, Some(&exit)).is_none() {
+                return Ok(Some(death));
+            }
+        }
+    }
+
     pub(super) fn record_death(
         &mut self,
         pid: u32,
         program: Option<String>,
         status: ExitStatus,
     ) -> ProcessError {
-        let mut last_lines = self.logs_before.last_lines(&self.logs);
+        let death = self.death(pid, program, status, self.output.last_lines(&self.logs));
+        let is_declared = self.classify(&death, None) == Some(ExitClass::Declared);
+        if is_declared && matches!(self.state, State::Up { leaving: true, .. }) {
+            self.state = State::Down;
+            return ProcessError::NotRunning(self.node);
+        }
+        // A fault restarts the node whose exit it excuses.
+        let is_excused = self.disk.as_ref().is_some_and(|disk| disk.excuses(&death))
+            || self.data.as_ref().is_some_and(DataDirectory::is_corrupted);
+        self.restart_at = (is_declared && !is_excused).then(|| Instant::now() + RESTART_DELAY);
+        self.state = State::Died(death.clone());
+        ProcessError::Died(Box::new(death))
+    }
+
+    fn death(
+        &self,
+        pid: u32,
+        program: Option<String>,
+        status: ExitStatus,
+        mut last_lines: Vec<String>,
+    ) -> Death {
         let was_denied = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty());
-        let since_denial = match was_denied {
-            true => self.logs_at_denial.lines(),
-            false => Vec::new(),
-        };
         // The last lines may precede the injection, and omit the other logs.
-        let had_no_memory = Cause::Memory.explains(status, &since_denial, false);
-        // A failed allocation may be handled, and does not explain a later segmentation fault.
-        let is_deliberate = status.signal().is_none_or(|it| it == Signal::SIGABRT as i32);
-        if had_no_memory && is_deliberate && !last_lines.iter().any(|line| Cause::Memory.is_named_in(line)) {
-            let mut lines = since_denial.into_iter();
-            if let Some(line) = lines.rfind(|line| Cause::Memory.is_named_in(line)) {
-                last_lines.insert(0, line);
-            }
+        let since_denial = was_denied
+            .then(|| self.logs_at_denial.lines())
+            .unwrap_or_default();
+        let had_no_memory =
+            was_denied && Cause::Memory.is_named_by(&Message::of(status, &last_lines, &since_denial));
+        let is_named = |line: &String| Cause::Memory.is_named_in(line);
+        if had_no_memory && !last_lines.iter().any(is_named) {
+            last_lines.splice(0..0, since_denial.into_iter().rfind(is_named));
         }
         let death = Death {
             node: self.node,
@@ -96,8 +143,7 @@ impl NodeProcess {
             had_no_memory,
         };
         self.data.iter().for_each(|data| data.record_exit(&death));
-        self.state = State::Died(death.clone());
-        ProcessError::Died(Box::new(death))
+        death
     }
 }
 

@@ -2,11 +2,10 @@
 
 use std::fs;
 use std::io;
-use std::path::Path;
-use std::process::ExitStatus;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use nix::libc;
+use nix::sys::stat::fstat;
 use splitbrain_consensus::NodeId;
 use splitbrain_systems::state_dir;
 
@@ -18,14 +17,14 @@ pub(crate) const STABLE_AFTER: Duration = Duration::from_secs(10);
 /// The file in a node's state directory that says why it has not recovered. It is empty or absent if it has.
 const UNSTABLE: &str = "unstable";
 
-/// Whether an exit is a crash despite a restart policy: death by a signal, or the status with which a wrapper script
-/// reports a program error. SIGABRT and SIGBUS are omitted there, because they can be responses to a fault. So can any
-/// signal in a program that the script starts without memory.
-pub(super) fn is_crash(status: ExitStatus, has_memory: bool) -> bool {
-    const PROGRAM_ERRORS: [i32; 4] = [libc::SIGSEGV, libc::SIGILL, libc::SIGFPE, libc::SIGSYS];
-    status
-        .code()
-        .is_none_or(|code| has_memory && PROGRAM_ERRORS.contains(&(code - 128)))
+/// The file to which the supervisor with this state directory appends the exits of its processes.
+pub(super) fn exits_file(state: &Path) -> PathBuf {
+    state.join("exits")
+}
+
+/// The sizes of this process's stdout and stderr.
+pub(super) fn output_position() -> [u64; 2] {
+    [fstat(io::stdout()), fstat(io::stderr())].map(|stat| stat.map_or(0, |stat| stat.st_size.cast_unsigned()))
 }
 
 /// A start of a process that is not yet known to be successful.
@@ -67,21 +66,4 @@ pub(super) fn problem(node: NodeId) -> Option<String> {
     fs::read_to_string(state_dir(node).join(UNSTABLE))
         .ok()
         .filter(|text| !text.is_empty())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::process::ExitStatusExt as _;
-
-    use super::*;
-
-    #[test]
-    fn a_program_error_behind_a_wrapper_is_a_crash() {
-        let exit = |code: i32| ExitStatus::from_raw(code << 8);
-        assert!(is_crash(exit(139), true) && !is_crash(exit(139), false));
-        assert!(is_crash(ExitStatus::from_raw(libc::SIGSEGV), false));
-        for code in [0, 1, 134, 137, 143] {
-            assert!(!is_crash(exit(code), true), "{code}");
-        }
-    }
 }

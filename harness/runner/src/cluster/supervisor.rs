@@ -21,8 +21,8 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, raise, signal};
 use splitbrain_clock::{host_time, real};
 use splitbrain_consensus::NodeId;
-use splitbrain_nemesis::process::{CORRUPTED, reported_signal};
-use splitbrain_systems::{Container, NodePlan, Task, state_dir};
+use splitbrain_nemesis::process::{CORRUPTED, SupervisedExit, is_program_error, reported_signal};
+use splitbrain_systems::{Container, NodePlan, Ready, Task, state_dir};
 
 use super::container::{self, Entered};
 use super::membership::orders;
@@ -178,6 +178,7 @@ pub(super) fn execute(dir: &Path, generation: Option<u32>) -> io::Result<Exited>
         generation,
         running: Vec::new(),
         attempts: BTreeMap::new(),
+        starts: BTreeMap::new(),
         spawned: 0,
         container: None,
         has_forwarded: false,
@@ -213,6 +214,8 @@ struct Supervisor<'a> {
     running: Vec<(usize, Child, Option<Instant>)>,
     /// The processes that have a restart policy and have yet to recover, by their indexes.
     attempts: BTreeMap<usize, Attempt>,
+    /// When each of those last started, until it has been ready, and the sizes of the logs then.
+    starts: BTreeMap<usize, (Option<Instant>, [u64; 2])>,
     /// How many processes it has started.
     spawned: u64,
     container: Option<Entered>,
@@ -277,7 +280,12 @@ impl Supervisor<'_> {
                         })?
                     }
                 };
-                let Some(check) = check else { break };
+                let Some(check) = check else {
+                    if task.repeats && task.ready != Ready::default() {
+                        fs::write(self.readiness(index), "")?;
+                    }
+                    break;
+                };
                 if let Some(failures) = probe.unhealthy_after() {
                     let reason = format!("{check}, and has used up its `retries` ({failures})");
                     exec::write_atomically(&self.dir.join(UNHEALTHY), reason.as_bytes())?;
@@ -354,6 +362,37 @@ impl Supervisor<'_> {
     /// The file that shows that a process has completed, and never runs again.
     fn completion(&self, index: usize) -> PathBuf {
         self.dir.join(format!("{COMPLETED}-{index}"))
+    }
+
+    /// The file that shows that a process with a restart policy has been ready at some time.
+    fn readiness(&self, index: usize) -> PathBuf {
+        self.dir.join(format!("ready-{index}"))
+    }
+
+    /// A process without a readiness check has been ready once it has stayed up.
+    fn note_uptime(&mut self, index: usize) -> io::Result<()> {
+        let began = self.starts.get_mut(&index).map(|(began, _)| began);
+        let is_stable = began.and_then(|it| it.take_if(|it| it.elapsed() >= restarts::STABLE_AFTER));
+        match is_stable.is_some() && self.plan.processes[index].ready == Ready::default() {
+            true => fs::write(self.readiness(index), ""),
+            false => Ok(()),
+        }
+    }
+
+    /// Reports an exit that does not end the node to the harness, which decides whether it is a crash.
+    fn report_exit(&self, index: usize, pid: u32, status: ExitStatus, has_memory: bool) -> io::Result<()> {
+        self.pause(Duration::ZERO);
+        let exit = SupervisedExit {
+            name: self.plan.processes[index].name.clone(),
+            pid,
+            status,
+            is_failed_start: match is_program_error(status) {
+                true => !has_memory,
+                false => !self.readiness(index).exists(),
+            },
+            output: [self.starts[&index].1, restarts::output_position()],
+        };
+        exit.append_to(&restarts::exits_file(self.dir))
     }
 
     fn await_dependencies(&self) -> io::Result<()> {
@@ -441,6 +480,8 @@ impl Supervisor<'_> {
         let mut command = self.command(task, &task.words)?;
         if let Some(index) = index.filter(|_| task.repeats) {
             descendants::tag(&mut command, index);
+            self.starts
+                .insert(index, (Some(Instant::now()), restarts::output_position()));
         }
         self.spawned += 1;
         sdk::set_variables(
@@ -488,26 +529,25 @@ impl Supervisor<'_> {
         let reports_exit = self.plan.processes.len() == 1 && std::env::var_os(CORRUPTED).is_some();
         for (index, mut child, mut due) in std::mem::take(&mut self.running) {
             let task = &self.plan.processes[index];
-            // An exit that awaits its restart has been classified already.
-            let is_due = due.is_some();
-            let may_restart = |status| task.repeats && (is_due || !restarts::is_crash(status, has_memory));
             match child.try_wait()? {
                 None if must_forward => {
                     // SAFETY: the call takes only integers. The child has not been waited for, so the ID is its own.
                     unsafe { libc::kill(child.id().cast_signed(), stop_signal) };
                 }
-                None => {}
+                None => self.note_uptime(index)?,
+                // Its exit has been reported.
+                Some(_) if due.is_some() && is_terminating() => continue,
                 Some(status) if is_terminating() => {
                     let was_stopped = reported_signal(status) == Some(stop_signal);
                     let is_orderly = status.success() || status.code() == Some(task.stop_status.into());
                     if is_orderly || was_stopped {
                         continue;
                     }
-                    if may_restart(status) {
-                        note(self.dir, &format!("`{}` stopped with {status}", task.name))?;
+                    if task.repeats {
+                        self.report_exit(index, child.id(), status, has_memory)?;
                         continue;
                     }
-                    if let Some(code) = status.code().filter(|_| !restarts::is_crash(status, true)) {
+                    if let Some(code) = status.code().filter(|_| !is_program_error(status)) {
                         let hint = format!(
                             "`{}` was asked to stop; if that is its normal exit status, set `stop-status = {code}`",
                             task.name
@@ -529,7 +569,10 @@ impl Supervisor<'_> {
                     }
                     continue;
                 }
-                Some(status) if may_restart(status) && !reports_exit => {
+                Some(status) if task.repeats && !reports_exit => {
+                    if due.is_none() {
+                        self.report_exit(index, child.id(), status, has_memory)?;
+                    }
                     self.attempts
                         .insert(index, Attempt::new(status.to_string(), self.probe(index, false)));
                     let waited = due.get_or_insert_with(Instant::now).elapsed();
@@ -538,7 +581,6 @@ impl Supervisor<'_> {
                             self.container.iter().for_each(Entered::empty_tmpfs);
                         }
                         eprintln!("splitbrain: restarting `{}` after {status}", task.name);
-                        note(self.dir, &format!("`{}` was restarted after {status}", task.name))?;
                         (child, due) = (self.spawn(task, Some(index))?, None);
                     }
                 }

@@ -299,6 +299,7 @@ impl Request<'_> {
     fn complete_faults(self, test: &mut Test) -> Result<()> {
         disks_can_fail(self.system, test)?;
         super::suite::Settings::of(test)?;
+        test.expected_exits()?;
         external::complete(test, self.options.allow_external)?;
         test.is_paced =
             self.options.timing.is_none() && super::sequence::applies(test, self.options.time_limit)?;

@@ -39,7 +39,7 @@ impl Settings {
             .map_err(|error| catalog::invalid(file, &["test-timeout"], &error))?;
         Ok(Some(Self {
             seed: test.seed,
-            forbidden_logs: patterns(file)?,
+            forbidden_logs: patterns(file, "forbidden-logs", &file.forbidden_logs)?,
             awaits_signal: file.setup_signal,
             templates: file
                 .test_templates
@@ -51,19 +51,26 @@ impl Settings {
     }
 }
 
-fn patterns(file: &SystemSpec) -> Result<Vec<Regex>> {
+/// Compiles the regular expressions of a `key` of the file.
+fn patterns(file: &SystemSpec, key: &str, patterns: &[String]) -> Result<Vec<Regex>> {
     let compile = |(index, pattern): (usize, &String)| {
         Regex::new(pattern).map_err(|error| {
             let problem = format!(
                 "`{pattern}` is not a regular expression: {error}; escape special characters with \\"
             );
-            catalog::invalid(file, &["forbidden-logs", &index.to_string()], &problem)
+            catalog::invalid(file, &[key, &index.to_string()], &problem)
         })
     };
-    file.forbidden_logs.iter().enumerate().map(compile).collect()
+    patterns.iter().enumerate().map(compile).collect()
 }
 
 impl Test {
+    /// The patterns of the exits that its system file declares.
+    pub(crate) fn expected_exits(&self) -> Result<Vec<Regex>> {
+        let compile = |file: &SystemSpec| patterns(file, "expected-exits", &file.expected_exits);
+        self.spec().map_or(Ok(Vec::new()), compile)
+    }
+
     /// Whether it has no clients and no history, only a suite.
     #[must_use]
     pub fn is_driverless(&self) -> bool {

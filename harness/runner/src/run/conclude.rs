@@ -36,7 +36,7 @@ use crate::suite::FORBIDDEN_LOG;
 use crate::verdict::acceleration::{Acceleration, FasterRun};
 use crate::verdict::decision::{self, Stakes};
 use crate::verdict::service::Unserved;
-use crate::verdict::{corruption, disk_errors, findings, limits, suite};
+use crate::verdict::{corruption, disk_errors, exits, findings, limits, suite};
 
 /// Checks what was recorded and writes the files of the run. Errors in writing are returned beside the results: they keep a run
 /// from passing, but hide no violation. `faster_run` is the run that this one repeats.
@@ -209,6 +209,10 @@ impl<'a> Conclusion<'a> {
             results.assessment.findings.push(finding);
         }
         results.assessment.findings.extend(after.corrupt_response.clone());
+        results
+            .assessment
+            .warnings
+            .extend(exits::warnings(&self.recorded.exits));
         results.system_error = match (results.ended.is_empty(), &after.corrupt_response) {
             (false, _) => Some(SystemError::Crash),
             (true, Some(_)) => Some(SystemError::MalformedResponse),
@@ -485,6 +489,7 @@ impl<'a> Conclusion<'a> {
             self.replicas.compared,
             &results.hints,
         );
+        notes.extend(exits::notes(&recorded.exits));
         notes.extend(self.acceleration.iter().map(|it| it.note(results.load_seconds)));
         notes.extend(describe_faults(results, &test.schedule).map(|it| format!("events: {it}")));
         if results.verdict == RunVerdict::Unknown && !results.interrupted {

@@ -49,6 +49,14 @@ pub(super) fn hints(test: &Test, recorded: &Recorded) -> Vec<String> {
             .iter()
             .filter_map(|death| orders::hint(NodeId(death.node.0))),
     );
+    // A restart would not repair a node that never started.
+    if recorded.after.load_start_ns.is_some() {
+        hints.extend(crate::verdict::exits::declaration_hint(
+            test,
+            &recorded.deaths,
+            &recorded.exits,
+        ));
+    }
     hints
 }
 

@@ -10,7 +10,7 @@ use splitbrain_nemesis::data::CorruptedFile;
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::network::ear::Heard;
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::process::{Death, Nodes as _};
+use splitbrain_nemesis::process::{Death, RecordedExit};
 use splitbrain_reports::build::Build;
 
 use super::live::{Aftermath, Stage};
@@ -39,6 +39,8 @@ pub(super) struct Recorded {
     pub(super) tally: Tally,
     pub(super) log: Arc<NemesisLog>,
     pub(super) deaths: Vec<Death>,
+    /// The exits that were not crashes.
+    pub(super) exits: Vec<RecordedExit>,
     /// The names of the nodes that ran with corrupted files.
     pub(super) corrupted: Vec<String>,
     pub(super) corrupted_files: Vec<(Node, CorruptedFile)>,
@@ -168,8 +170,6 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     );
     let mut corrupted = cluster.all_nodes();
     corrupted.retain(|node| cluster.is_corrupted(*node));
-    let exits_note = |node: &Node| corruption::exits_note(&cluster.processes().data(*node)?.exits());
-    after.notes.extend(corrupted.iter().filter_map(exits_note));
     Ok(Recorded {
         corrupted: corrupted.iter().map(ToString::to_string).collect(),
         corrupted_files,
@@ -177,6 +177,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
         tally,
         log,
         deaths,
+        exits: cluster.exits(),
         unhealed,
         heard,
         file_events: cluster.network().events().recorded_files(),

@@ -4,12 +4,10 @@ use std::collections::BTreeSet;
 
 use splitbrain_nemesis::data::CorruptedFile;
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::process::Death;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
 use splitbrain_reports::results::{Condition, FaultRecord, RunResults, RunVerdict, SystemError};
 
 use super::evidence::condition;
-use crate::output::plural;
 
 /// How many files a message lists.
 const LISTED_MAX: usize = 8;
@@ -78,17 +76,6 @@ pub(crate) fn was_read(files: &[(Node, CorruptedFile)]) -> Option<Condition> {
     };
     let met = "nodes read corrupted files";
     (!files.is_empty()).then(|| condition(super::evidence::CORRUPTION_READ, met, &problems, advice))
-}
-
-/// A note about the exits of one corrupted node, if it had any.
-pub(crate) fn exits_note(exits: &[Death]) -> Option<String> {
-    let last = exits.last()?;
-    Some(format!(
-        "{} had {} after its files were corrupted, which is allowed; the last: {}",
-        last.node,
-        plural(exits.len() as u64, "exit"),
-        last.in_short()
-    ))
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ pub(crate) mod disk_errors;
 pub(crate) mod early;
 pub(crate) mod elections;
 pub mod evidence;
+pub(crate) mod exits;
 pub(crate) mod findings;
 pub(crate) mod limits;
 pub(crate) mod reach;

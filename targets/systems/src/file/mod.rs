@@ -142,6 +142,9 @@ pub struct SystemSpec {
     /// Regular expressions that no line of a node's output may match.
     #[serde(default, skip_serializing_if = "is_default")]
     pub forbidden_logs: Vec<String>,
+    /// Regular expressions for the messages with which a node may exit.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub expected_exits: Vec<String>,
     /// Whether its programs report assertions through an Antithesis SDK. Images and test commands imply it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub assertions: bool,

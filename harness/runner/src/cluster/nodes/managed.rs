@@ -330,6 +330,10 @@ impl Builder<'_> {
             .with_data(data)
             .with_other_logs(other_logs)
             .supervising(is_supervised)
+            .with_exits(
+                test.expected_exits()?,
+                is_supervised.then(|| crate::cluster::restarts::exits_file(&exec::state_of(Some(node.0)))),
+            )
             .forwarding_termination(plan.is_some_and(|plan| plan.container.is_some()))
             // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.
             .watching_descendants(

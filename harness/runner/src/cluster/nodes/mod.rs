@@ -14,7 +14,7 @@ use splitbrain_drivers::settings::Hosts;
 use splitbrain_nemesis::disk::Mount;
 use splitbrain_nemesis::network::Network;
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::process::{Death, NodeProcesses, NodeState, Nodes as _};
+use splitbrain_nemesis::process::{Death, NodeProcesses, NodeState, Nodes as _, RecordedExit};
 use splitbrain_systems::{NodeAddrs, NodePlan, Phase, System, SystemSpec, Task};
 
 use super::deployment::{Deployment, Kind};
@@ -175,6 +175,11 @@ impl Cluster {
         (self.processes.deaths())
             .and_then(|deaths| Ok([deaths, self.exempt.deaths()?].concat()))
             .map_err(|error| host("watching the nodes", &error))
+    }
+
+    /// The exits that were not crashes.
+    pub(crate) fn exits(&self) -> Vec<RecordedExit> {
+        [self.processes.exits(), self.exempt.exits()].concat()
     }
 
     /// Checks the nodes' processes frequently until the returned value is dropped. A server behind a wrapper script may fail within

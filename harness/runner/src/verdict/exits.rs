@@ -1,0 +1,114 @@
+//! Describes the exits that were not crashes, and how a system file can declare an exit.
+
+use splitbrain_nemesis::process::{Death, ExitClass, RecordedExit, is_program_error, reason_for_exit};
+use splitbrain_reports::assessment::Warning;
+
+use crate::config::test_file::Test;
+
+/// A shorter part of a message would match unrelated lines.
+const PATTERN_CHARS_MIN: usize = 8;
+
+fn describe(exit: &RecordedExit, remark: &str) -> String {
+    let times = match exit.count {
+        1 => String::new(),
+        count => format!("{count} times; "),
+    };
+    format!("{} ({times}{remark})", exit.death.in_short())
+}
+
+/// A note for each expected exit.
+pub(crate) fn notes(exits: &[RecordedExit]) -> impl Iterator<Item = String> {
+    exits.iter().filter_map(|exit| match exit.class {
+        ExitClass::Injected => Some(describe(exit, "expected, because it names the injected error")),
+        ExitClass::Declared => Some(describe(exit, "expected, because `expected-exits` declares it")),
+        _ => None,
+    })
+}
+
+/// A warning for each other one.
+pub(crate) fn warnings(exits: &[RecordedExit]) -> impl Iterator<Item = Warning> {
+    unexplained(exits).map(|exit| Warning::new("unexplained-exit", describe(exit, "not declared")))
+}
+
+fn unexplained(exits: &[RecordedExit]) -> impl Iterator<Item = &RecordedExit> {
+    exits.iter().filter(|exit| exit.class == ExitClass::Unexplained)
+}
+
+/// The line of the user's system file that would declare the crashes and the unexplained exits.
+pub(crate) fn declaration_hint(test: &Test, crashes: &[Death], exits: &[RecordedExit]) -> Option<String> {
+    let file = test
+        .spec()
+        .filter(|file| file.path().is_some() && test.maelstrom().is_none())?;
+    let deaths = crashes.iter().chain(unexplained(exits).map(|exit| &exit.death));
+    let mut patterns = file.expected_exits.clone();
+    for pattern in deaths
+        .filter(|death| !is_program_error(death.status))
+        .map(pattern)
+    {
+        if !patterns.contains(&pattern) {
+            patterns.push(pattern);
+        }
+    }
+    (patterns.len() > file.expected_exits.len()).then(|| {
+        format!(
+            "hint: if that exit is intended, declare it at the top of the system file, and the node will be restarted: expected-exits = {}",
+            toml::Value::from(patterns)
+        )
+    })
+}
+
+/// A pattern for the longest part of the message that has no number or path, or else for the status.
+fn pattern(death: &Death) -> String {
+    let reason = reason_for_exit(&death.last_lines).unwrap_or_default();
+    let is_variable = |c: char| c.is_ascii_digit() || c.is_control() || c == '/';
+    // The reason can join two lines, and a pattern is matched against one.
+    let lines = death.last_lines.iter().map(|line| line.trim());
+    let line = lines
+        .filter(|line| reason.ends_with(line))
+        .max_by_key(|line| line.len());
+    let parts = line.unwrap_or_default().split(is_variable).map(str::trim);
+    match parts
+        .max_by_key(|part| part.len())
+        .filter(|part| part.len() >= PATTERN_CHARS_MIN)
+    {
+        Some(part) => regex_lite::escape(part),
+        None => {
+            let ending = death.ending();
+            let verb = ["exited ", "was killed "]
+                .iter()
+                .find_map(|verb| ending.rfind(verb));
+            regex_lite::escape(&ending[verb.unwrap_or(0)..]) + "$"
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
+
+    use splitbrain_nemesis::node::Node;
+
+    use super::*;
+
+    #[test]
+    fn the_pattern_of_an_exit_matches_it_in_other_runs() {
+        for (output, expected) in [
+            ("12:00:01 lost the quorum (term 7)", r"lost the quorum \(term"),
+            (
+                "thread 'main' panicked at src/a.rs:1:\nfenced off\nnote: a backtrace",
+                "fenced off",
+            ),
+            ("bye", "exited with status 3$"),
+        ] {
+            let death = Death {
+                node: Node(1),
+                pid: 7,
+                program: Some("db".to_owned()),
+                status: std::process::ExitStatus::from_raw(3 << 8),
+                last_lines: output.lines().map(str::to_owned).collect(),
+                had_no_memory: false,
+            };
+            assert_eq!(pattern(&death), expected);
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! The rule for exits that the harness did not request, and their record.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+
+use regex_lite::Regex;
+
+use super::message::Message;
+use super::output::Position;
+use super::{Cause, Death, NodeProcess, reason_for_exit};
+
+/// How many different exits of a node are kept. Further ones are counted with the last one of their class.
+const DISTINCT_MAX: usize = 8;
+
+/// Why an exit is not a crash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ExitClass {
+    /// Its message names the error that was injected.
+    Injected,
+    /// The system file declares its message.
+    Declared,
+    /// Neither is so, but a disk fault, corrupted files or a restart policy may account for it.
+    Unexplained,
+}
+
+/// Exits of a node that were not crashes, and differ only in their numbers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RecordedExit {
+    /// The first one.
+    pub death: Death,
+    /// Why it is not a crash.
+    pub class: ExitClass,
+    /// How many there were.
+    pub count: u64,
+}
+
+/// The exit of a process with a restart policy. Its supervisor appends it to a file, which the harness reads.
+#[doc(hidden)]
+#[derive(Debug, PartialEq, Eq)]
+pub struct SupervisedExit {
+    pub name: String,
+    pub pid: u32,
+    pub status: ExitStatus,
+    /// Whether it may have failed to start, in which case even a crash report is only a warning.
+    pub is_failed_start: bool,
+    /// The sizes of stdout and stderr at its start and at its exit.
+    pub output: [Position; 2],
+}
+
+impl SupervisedExit {
+    pub fn append_to(&self, path: &Path) -> io::Result<()> {
+        let fields = (
+            &self.name,
+            self.pid,
+            self.status.into_raw(),
+            self.is_failed_start,
+            self.output,
+        );
+        let line = serde_json::to_string(&fields)? + "\n";
+        let mut file = OpenOptions::new().create(true).append(true).open(path)?;
+        file.write_all(line.as_bytes())
+    }
+
+    /// Reads the record at `offset`, if it is complete, and advances the offset.
+    fn read(path: &Path, offset: &mut u64) -> io::Result<Option<Self>> {
+        let mut file = match File::open(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            file => file?,
+        };
+        file.seek(SeekFrom::Start(*offset))?;
+        let mut line = String::new();
+        BufReader::new(file).read_line(&mut line)?;
+        if !line.ends_with('\n') {
+            return Ok(None);
+        }
+        *offset += line.len() as u64;
+        let (name, pid, status, is_failed_start, output) = serde_json::from_str(&line)?;
+        Ok(Some(Self {
+            name,
+            pid,
+            status: ExitStatus::from_raw(status),
+            is_failed_start,
+            output,
+        }))
+    }
+}
+
+/// What a node may exit with, and what it has exited with.
+#[derive(Debug, Default)]
+pub(super) struct Exits {
+    declared: Vec<Regex>,
+    /// The file of its supervisor, and how much of it has been read.
+    supervised: Option<(PathBuf, u64)>,
+    pub(super) recorded: Vec<RecordedExit>,
+}
+
+impl Exits {
+    pub(super) fn next_supervised(&mut self) -> io::Result<Option<SupervisedExit>> {
+        match &mut self.supervised {
+            Some((path, offset)) => SupervisedExit::read(path, offset),
+            None => Ok(None),
+        }
+    }
+
+    /// Whether a pattern matches a line of the message, or the description of the status.
+    pub(super) fn declares(&self, death: &Death) -> bool {
+        let (message, ending) = (death.message(&death.last_lines), death.ending());
+        let mut lines = message.lines.into_iter().chain([ending.as_str()]);
+        lines.any(|line| self.declared.iter().any(|pattern| pattern.is_match(line)))
+    }
+
+    fn record(&mut self, death: &Death, class: ExitClass) {
+        let words = |death: &Death| {
+            let reason = reason_for_exit(&death.last_lines).unwrap_or_default();
+            (death.status, reason.replace(|c: char| c.is_ascii_digit(), ""))
+        };
+        let is_full = self.recorded.len() >= DISTINCT_MAX;
+        let mut earlier = self.recorded.iter_mut();
+        match earlier.rfind(|it| it.class == class && (is_full || words(&it.death) == words(death))) {
+            Some(same) => same.count += 1,
+            None => self.recorded.push(RecordedExit {
+                death: death.clone(),
+                class,
+                count: 1,
+            }),
+        }
+    }
+}
+
+impl Death {
+    /// Its message, given the `recent` lines of its logs.
+    pub(crate) fn message<'a>(&'a self, recent: &'a [String]) -> Message<'a> {
+        Message::of(self.status, &self.last_lines, recent)
+    }
+}
+
+impl NodeProcess {
+    /// Sets the patterns of its expected exits, and the file of the [`SupervisedExit`]s, if it has a supervisor.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_exits(mut self, declared: Vec<Regex>, supervised: Option<PathBuf>) -> Self {
+        (self.exits.declared, self.exits.supervised) = (declared, supervised.map(|path| (path, 0)));
+        self
+    }
+
+    /// Records an exit unless it is a crash, and returns its class. `supervised` is given if a restart policy applies.
+    pub(super) fn classify(
+        &mut self,
+        death: &Death,
+        supervised: Option<&SupervisedExit>,
+    ) -> Option<ExitClass> {
+        let message = death.message(&death.last_lines);
+        let of_disk = self.disk.as_ref().and_then(|disk| disk.classify(death));
+        // A server without checksums, such as etcd's bbolt, can fail in any way once it has read a corrupted file.
+        let is_corrupted = self
+            .data
+            .as_ref()
+            .is_some_and(crate::data::DataDirectory::is_corrupted);
+        let is_restartable = supervised
+            .is_some_and(|it| it.status.code().is_some() && (it.is_failed_start || !message.is_crash_report));
+        let class = if death.is_for_want_of_memory()
+            || of_disk == Some(ExitClass::Injected)
+            || is_corrupted && Cause::Corruption.is_named_by(&message)
+        {
+            ExitClass::Injected
+        } else if self.exits.declares(death) {
+            ExitClass::Declared
+        } else if of_disk.is_some() || is_corrupted || is_restartable {
+            ExitClass::Unexplained
+        } else {
+            return None;
+        };
+        self.exits.record(death, class);
+        Some(class)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::Node;
+
+    fn death(code: i32, output: &str) -> Death {
+        Death {
+            node: Node(1),
+            pid: 7,
+            program: None,
+            status: ExitStatus::from_raw(code << 8),
+            last_lines: output.lines().map(str::to_owned).collect(),
+            had_no_memory: false,
+        }
+    }
+
+    #[test]
+    fn a_declared_line_does_not_cover_a_later_crash_report() {
+        let exits = Exits {
+            declared: ["lost the quorum", "status 9$"]
+                .map(|it| Regex::new(it).unwrap())
+                .into(),
+            ..Exits::default()
+        };
+        assert!(exits.declares(&death(1, "lost the quorum\nbye")));
+        assert!(exits.declares(&death(2, "panic: lost the quorum")));
+        assert!(exits.declares(&death(9, "")));
+        assert!(!exits.declares(&death(2, "lost the quorum\npanic: nil map")));
+    }
+
+    #[test]
+    fn a_crash_loop_is_counted_in_bounded_memory() {
+        let mut exits = Exits::default();
+        for length in 0..100 {
+            exits.record(&death(1, &format!("term {length}")), ExitClass::Declared);
+            exits.record(&death(1, &"x".repeat(length)), ExitClass::Unexplained);
+        }
+        assert_eq!(
+            (exits.recorded.len(), exits.recorded[0].count),
+            (DISTINCT_MAX, 100)
+        );
+        assert_eq!(exits.recorded.iter().map(|it| it.count).sum::<u64>(), 200);
+    }
+}

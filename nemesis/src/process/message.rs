@@ -1,0 +1,103 @@
+//! The message of an exit: its crash report, or else its last output.
+
+use std::process::ExitStatus;
+
+use nix::libc;
+
+use super::reported_signal;
+
+/// What the runtimes of Go, Rust, the JVM, .NET, Erlang, C and C++ write about an error that nothing handled.
+const REPORT_PREFIXES: [&str; 4] = [
+    "panic: ",
+    "fatal error: ",
+    "Unhandled exception",
+    "terminate called",
+];
+const REPORT_PHRASES: [&str; 5] = [
+    "panicked at",
+    "Exception in thread",
+    "Kernel pid terminated",
+    "Assertion `",
+    "Sanitizer: ",
+];
+/// The reports of invalid memory accesses, by Go, the JVM and glibc. No injected error explains one.
+const DEFECT_PREFIXES: &str = "panic: runtime error|[signal SIGSEGV|SIGSEGV: |#  SIGSEGV|#  SIGILL|#  SIGFPE|malloc(): |\
+    realloc(): |free(): |munmap_chunk(): |double free|corrupted size vs|corrupted double-linked|*** stack smashing";
+
+/// Why a process exited, according to its output.
+#[derive(Debug)]
+pub(crate) struct Message<'a> {
+    pub(crate) lines: Vec<&'a str>,
+    /// Whether the runtime or the kernel ended the process, and not its own code.
+    pub(crate) is_crash_report: bool,
+    /// Whether the report shows an invalid instruction or memory access.
+    pub(crate) is_defect: bool,
+}
+
+impl<'a> Message<'a> {
+    /// The message among the `last_lines` of a process and its `recent` lines, which may include other logs.
+    pub(crate) fn of(status: ExitStatus, last_lines: &'a [String], recent: &'a [String]) -> Self {
+        let report = crash_report(last_lines).or_else(|| crash_report(recent));
+        let is_defect =
+            is_program_error(status) || report.is_some_and(|it| it.iter().any(|it| is_defect(it)));
+        // The loggers of Go write the details of a panic on an earlier line, which repeats its text.
+        let panic = report.and_then(|report| report[0].strip_prefix("panic: "));
+        let panic = panic.map(|text| text.trim_end_matches(" [recovered]"));
+        let details = recent
+            .iter()
+            .filter(|line| panic.is_some_and(|text| line.contains(text)));
+        Self {
+            lines: details
+                .chain(report.unwrap_or(recent))
+                .map(String::as_str)
+                .collect(),
+            is_crash_report: is_defect || report.is_some(),
+            is_defect,
+        }
+    }
+}
+
+/// Whether the kernel ended a process for an invalid instruction or memory access, also behind a wrapper script.
+#[doc(hidden)]
+#[must_use]
+pub fn is_program_error(status: ExitStatus) -> bool {
+    matches!(
+        reported_signal(status),
+        Some(libc::SIGSEGV | libc::SIGILL | libc::SIGFPE | libc::SIGSYS)
+    )
+}
+
+fn is_defect(line: &str) -> bool {
+    // `perror("malloc()")` begins like a heap error.
+    DEFECT_PREFIXES.split('|').any(|it| line.starts_with(it)) && !line.ends_with("Cannot allocate memory")
+}
+
+/// The lines from the start of the last crash report.
+pub(super) fn crash_report(lines: &[String]) -> Option<&[String]> {
+    let starts_report = |line: &String| {
+        REPORT_PREFIXES.iter().any(|it| line.starts_with(it))
+            || REPORT_PHRASES.iter().any(|it| line.contains(it))
+            || is_defect(line) && !line.starts_with('[')
+    };
+    let start = final_exception(lines).or_else(|| lines.iter().rposition(starts_report))?;
+    Some(&lines[start..])
+}
+
+/// Python and Node.js print handled exceptions in the same form, so only one that ends the output counts.
+fn final_exception(lines: &[String]) -> Option<usize> {
+    let (last, earlier) = lines.split_last()?;
+    if last.starts_with("Node.js v") {
+        return earlier.iter().rposition(|line| !line.starts_with([' ', '}']));
+    }
+    let frames = earlier.iter().rev().take_while(|line| line.starts_with("  "));
+    let outermost = frames.last().filter(|line| line.starts_with("  File \""))?;
+    let heading = earlier
+        .iter()
+        .rposition(|line| line == outermost)?
+        .saturating_sub(1);
+    // An exception that was raised from another one includes it.
+    Some(match heading.checked_sub(2) {
+        Some(cause) if lines[cause + 1].contains("was the direct cause") => cause,
+        _ => heading,
+    })
+}

@@ -1,0 +1,139 @@
+//! The output of a node, with both streams in the order in which they were written.
+
+use std::collections::VecDeque;
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use super::LogFiles;
+use super::log_tail::{read_tail, select_tail};
+use super::message::crash_report;
+
+/// How many of a dead node's last lines are kept.
+const TAIL_LINES: usize = 20;
+/// How many samples are kept. They need to cover only those lines.
+const SAMPLES_MAX: usize = 256;
+/// A runtime flushes stdout after its crash report, and other processes of the node may log until they are killed.
+const FLUSH_TIME: Duration = Duration::from_secs(1);
+
+/// The sizes of stdout and stderr, in bytes.
+pub(super) type Position = [u64; 2];
+
+/// How the two files have grown. They have no timestamps, so their sizes are sampled.
+#[derive(Debug, Default)]
+pub(super) struct Output {
+    /// Where the output of the current incarnation begins.
+    start: Position,
+    samples: VecDeque<Position>,
+}
+
+fn files(logs: &LogFiles) -> [&Path; 2] {
+    [&logs.stdout, &logs.stderr]
+}
+
+fn end(logs: &LogFiles) -> Position {
+    files(logs).map(|path| fs::metadata(path).map_or(0, |metadata| metadata.len()))
+}
+
+impl Output {
+    pub(super) fn restart(&mut self, logs: &LogFiles) {
+        self.start = end(logs);
+    }
+
+    pub(super) fn sample(&mut self, logs: &LogFiles) {
+        let end = end(logs);
+        if self.samples.back() != Some(&end) {
+            if self.samples.len() == SAMPLES_MAX {
+                self.samples.pop_front();
+            }
+            self.samples.push_back(end);
+        }
+    }
+
+    /// The last lines of the current incarnation.
+    pub(super) fn last_lines(&self, logs: &LogFiles) -> Vec<String> {
+        self.last_lines_between(logs, [self.start, end(logs)])
+    }
+
+    /// The last lines between two positions. Within one sample, the file that was modified last comes last.
+    pub(super) fn last_lines_between(&self, logs: &LogFiles, [from, to]: [Position; 2]) -> Vec<String> {
+        let [stdout, stderr] = [0, 1].map(|stream| {
+            let (mut offset, text) = read_tail(files(logs)[stream], from[stream]..to[stream]);
+            let lines = text.split_inclusive(|byte| *byte == b'\n').map(|line| {
+                offset += line.len() as u64;
+                let sample = self.samples.partition_point(|end| end[stream] < offset);
+                (sample, String::from_utf8_lossy(line).trim_end().to_owned())
+            });
+            lines.collect::<Vec<_>>()
+        });
+        let select =
+            |lines: &[(usize, String)]| select_tail(lines.iter().map(|it| it.1.as_str()), TAIL_LINES);
+        let delay = crash_report(&select(&stderr)).map_or(Duration::ZERO, |_| FLUSH_TIME);
+        let [stdout_at, stderr_at] =
+            files(logs).map(|path| fs::metadata(path).and_then(|it| it.modified()).ok());
+        let mut lines = match stderr
+            .last()
+            .filter(|_| stderr_at.map(|at| at + delay) >= stdout_at)
+        {
+            Some((last, _)) => {
+                let earlier = stdout.into_iter().map(|(sample, line)| (sample.min(*last), line));
+                [earlier.collect(), stderr].concat()
+            }
+            None => [stderr, stdout].concat(),
+        };
+        lines.sort_by_key(|(sample, _)| *sample);
+        select(&lines)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+    use std::time::SystemTime;
+
+    use super::*;
+
+    /// The last lines after these writes, each to a stream at a time in milliseconds. An empty one is a restart.
+    fn last_lines(writes: &[(usize, u64, &str)]) -> String {
+        let directory = tempfile::tempdir().unwrap();
+        let [stdout, stderr] = ["stdout", "stderr"].map(|name| directory.path().join(name));
+        let (logs, mut output) = (LogFiles { stdout, stderr }, Output::default());
+        for &(stream, ms, text) in writes {
+            let mut options = fs::OpenOptions::new();
+            let mut file = options
+                .create(true)
+                .append(true)
+                .open(files(&logs)[stream])
+                .unwrap();
+            writeln!(file, "{text}").unwrap();
+            file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_millis(ms))
+                .unwrap();
+            match text {
+                "" => output.restart(&logs),
+                _ => output.sample(&logs),
+            }
+        }
+        output.last_lines(&logs).join("|")
+    }
+
+    #[test]
+    fn the_streams_are_merged_in_time_order() {
+        assert_eq!(
+            last_lines(&[(1, 0, "a"), (0, 1, "b"), (1, 2, "c"), (0, 3, "d")]),
+            "a|b|c|d"
+        );
+        assert_eq!(last_lines(&[(1, 0, "old"), (1, 1, ""), (0, 2, "new")]), "new");
+    }
+
+    #[test]
+    fn a_flush_at_the_exit_does_not_displace_the_crash_report() {
+        assert_eq!(
+            last_lines(&[(1, 0, "panic: nil"), (0, 5, "buffered")]),
+            "buffered|panic: nil"
+        );
+        assert_eq!(
+            last_lines(&[(1, 0, "panic: nil"), (0, 5_000, "later")]),
+            "panic: nil|later"
+        );
+    }
+}
