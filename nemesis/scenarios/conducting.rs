@@ -299,7 +299,7 @@ pub(crate) fn death() -> Outcome {
     });
     let told: Vec<String> = told.collect();
     ensure!(
-        told == ["n3 exited with status 7; its last log lines: told to die with 7"],
+        told == ["n3 exited with status 7; its last log lines: listening | told to die with 7"],
         "{told:?}"
     );
     ensure!(!conducted.interrupted && proven(&events) == [0, 1], "{events:#?}");

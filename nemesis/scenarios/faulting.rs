@@ -120,7 +120,7 @@ pub(crate) fn process() -> Outcome {
         ensure!(Instant::now() < deadline, "the death was not noticed");
     }
     let death = nodes.deaths()?.remove(0).to_string();
-    let expected = "n1 exited with status 101; its last log lines: told to die with 101";
+    let expected = "n1 exited with status 101; its last log lines: listening | told to die with 101";
     ensure!(death == expected, "{death}");
     ensure!(
         matches!(nodes.pause(node), Err(ProcessError::Died(_))),

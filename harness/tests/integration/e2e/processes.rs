@@ -153,6 +153,38 @@ fn a_restart_policy_does_not_excuse_a_signal_during_shutdown() {
     assert_eq!(results.faults[0].nodes, ["n1"]);
 }
 
+#[test]
+fn an_exit_under_a_restart_policy_is_a_crash_if_it_has_an_undeclared_crash_report() {
+    let workspace = Workspace::with_faults(&["terminate one 500ms 2500ms"]);
+    let run = |message: &str, declaration: &str, code| {
+        let script = format!("trap 'echo {message}; exit 2' TERM; echo ready; sleep 600 & wait");
+        restarted_script(&workspace, &script);
+        workspace.write(
+            "script.toml",
+            &format!("{declaration}{}", workspace.read("script.toml")),
+        );
+        workspace
+            .run(
+                "script.toml --nodes 1 --schedule faults.toml --time-limit 3s",
+                code,
+            )
+            .1
+    };
+    let declaration = r#"expected-exits = ["panic: nil map"]"#;
+    assert_contains(
+        &run("panic: nil map", "", 4),
+        &["expected-exits", "\"panic: nil map\"]"],
+    );
+    assert_contains(
+        &run("panic: nil map", declaration, 0),
+        &["status 2: panic: nil map (expected"],
+    );
+    assert_contains(
+        &run("lost the quorum", "", 0),
+        &["warning: n1: sh exited with status 2: lost the quorum"],
+    );
+}
+
 /// A node with etcd's HTTP gateway, and these requests.
 fn gateway(workspace: &Workspace, client: &str) {
     let file = format!(
