@@ -1,5 +1,7 @@
 //! The fraction of requests that succeeded.
 
+use std::collections::BTreeMap;
+
 use splitbrain_checker::history::{Action, History, Op, Outcome};
 use splitbrain_reports::results::FaultRecord;
 use splitbrain_service::wire::ErrorCode;
@@ -10,10 +12,12 @@ use crate::config::availability::Availability;
 const BLOCKED_NS: u64 = 500_000_000;
 
 /// How many requests were invoked during the load, and how many of them succeeded.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Served {
     ok: usize,
     all: usize,
+    /// The same two for the clients of each node.
+    by_node: BTreeMap<Option<u16>, (usize, usize)>,
     /// The successful requests that waited for a fault to end. A longer fault would have made them time out.
     blocked: usize,
     /// The requests of an open loop that had waited longer than their timeout for a free client when the load ended.
@@ -39,21 +43,31 @@ impl Served {
             !waited.is_empty() && faults.iter().any(spans)
         };
         self.blocked += ops.clone().filter(is_ok).filter(is_blocked).count();
-        self.all += ops.count();
+        for op in ops {
+            let (ok, all) = self.by_node.entry(op.node.map(|node| node.0)).or_default();
+            (*ok, *all, self.all) = (*ok + usize::from(is_ok(&op)), *all + 1, self.all + 1);
+        }
+    }
+
+    /// The share of the sent requests that succeeded, averaged over the nodes. Clients send fewer to a node that fails them,
+    /// which must not raise the result.
+    fn share(&self) -> f64 {
+        let shares = self.by_node.values().map(|(ok, all)| *ok as f64 / *all as f64);
+        (self.ok as f64 / self.all as f64).min(shares.sum::<f64>() / self.by_node.len() as f64)
     }
 
     /// The share of all requests that succeeded, including those that were never sent.
-    pub(crate) fn fraction(self) -> Option<f64> {
-        (self.all > 0).then(|| self.ok as f64 / self.due() as f64)
+    pub(crate) fn fraction(&self) -> Option<f64> {
+        (self.all > 0).then(|| self.share() * (self.all as f64 / self.due() as f64))
     }
 
-    pub(crate) fn due(self) -> usize {
+    pub(crate) fn due(&self) -> usize {
         self.all + self.unsent
     }
 
     /// Why the run does not show that the system is as available as `required`, although too few requests failed to refute that.
     /// These causes may lie with the test: too few clients, or faults that are shorter than the timeout.
-    pub(crate) fn doubt(self, required: Availability) -> Option<String> {
+    pub(crate) fn doubt(&self, required: Availability) -> Option<String> {
         let certain = (self.ok - self.blocked) as f64 / self.due() as f64;
         let causes = [
             (self.blocked, "succeeded only when a fault ended"),
@@ -71,10 +85,19 @@ impl Served {
     }
 
     /// Why the share of the sent requests that succeeded is less than `required`, if it is.
-    pub(crate) fn shortfall(self, required: Availability) -> Option<String> {
+    pub(crate) fn shortfall(&self, required: Availability) -> Option<String> {
         let (failed, all) = (self.all - self.ok, self.all);
-        ((self.ok as f64 / all as f64) < required.0).then(|| {
-            format!("{failed} of {all} requests failed or timed out, but --availability is {required}")
+        (self.share() < required.0).then(|| {
+            let average = match self.ok as f64 / (all as f64) < required.0 {
+                true => String::new(),
+                false => format!(
+                    ", and the average node served {:.1} % of its requests",
+                    100.0 * self.share()
+                ),
+            };
+            format!(
+                "{failed} of {all} requests failed or timed out{average}, but --availability is {required}"
+            )
         })
     }
 }
@@ -82,6 +105,18 @@ impl Served {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_that_gets_few_requests_counts_as_much_as_the_others() {
+        let served = Served {
+            ok: 98,
+            all: 100,
+            by_node: [(Some(0), (98, 98)), (Some(1), (0, 2))].into(),
+            ..Served::default()
+        };
+        assert_eq!(served.fraction(), Some(0.5));
+        assert!(served.shortfall("0.8".parse().unwrap()).is_some());
+    }
 
     #[test]
     fn the_required_fraction_itself_is_enough() {
@@ -108,6 +143,7 @@ mod tests {
             all: 80,
             blocked: 5,
             unsent: 20,
+            ..Served::default()
         };
         assert_eq!(
             (served.fraction(), served.shortfall(Availability(1.0))),

@@ -31,7 +31,7 @@ pub mod registry;
 pub mod rerun;
 mod resolve;
 pub mod schedule_file;
-mod sequence;
+pub(crate) mod sequence;
 mod speed;
 pub(crate) mod suite;
 pub mod test_file;

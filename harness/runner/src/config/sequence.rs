@@ -19,15 +19,19 @@ const BASE_LONG_FAULTS: [Duration; 2] = [Duration::from_secs(3), Duration::ZERO]
 /// The same for a system that fails over. These faults also last until it has.
 const FAILOVER_LONG_FAULTS: [Duration; 2] = [Duration::from_secs(8), Duration::from_secs(4)];
 
-/// Whether the options of `test` allow the default schedule. A `time_limit` must leave as much time for waits as for faults.
-pub(super) fn applies(test: &Test, time_limit: Option<Span>) -> Result<bool> {
-    let has_own_timing = test.schedule_file.is_some()
+/// Whether a schedule file or an option says when the faults occur.
+pub(crate) fn has_own_timing(test: &Test) -> bool {
+    test.schedule_file.is_some()
         || test.control.is_some()
         || test.timing != Timing::default()
         || test.fault_time.or(test.fault_gap).is_some()
         || test.fault_weights.is_some()
-        || test.fault_overlap.is_some();
-    if has_own_timing || test.nemesis.is_empty() {
+        || test.fault_overlap.is_some()
+}
+
+/// Whether the options of `test` allow the default schedule. A `time_limit` must leave as much time for waits as for faults.
+pub(super) fn applies(test: &Test, time_limit: Option<Span>) -> Result<bool> {
+    if has_own_timing(test) || test.nemesis.is_empty() {
         return Ok(false);
     }
     let Some(time_limit) = time_limit else {

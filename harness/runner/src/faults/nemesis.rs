@@ -1,6 +1,6 @@
 //! The nemesis of a run: conducts its schedule and writes down what it did.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::io::{self};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,14 +18,16 @@ use super::actions::Administrator;
 use super::control::Applying;
 use super::failovers::{Failovers, Succession};
 use super::holding::Holder;
-use super::pacing::{Observer, Pacer};
+use super::pacing::{self, Observer, Pacer, Serving};
 use super::quiet::Quiet;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
+use crate::config::sequence::has_own_timing;
 use crate::config::test_file::Test;
 use crate::config::time_scale::{Failover, TimeScale};
-use crate::history::{Clock, NemesisLog};
+use crate::history::{Clock, NemesisLog, restarts};
 use crate::load::Load;
+use crate::load::service::Pending;
 
 /// What the nemesis acts on, and what it watches.
 pub(crate) struct Context {
@@ -83,9 +85,25 @@ impl Observer for Observed<'_> {
         }
     }
 
-    fn serving_nodes(&self, since_ns: u64) -> usize {
-        let Context { load, test, .. } = self.context;
-        load.served.serving_nodes(since_ns, test.weights())
+    fn serving(&self, cutoff_ns: u64) -> Serving {
+        let Context {
+            load,
+            test,
+            cluster,
+            view,
+            ..
+        } = self.context;
+        // The workload may not repeat a request that failed.
+        let recent_ns = self
+            .now_ns()
+            .saturating_sub((REPEAT_TIME + 2 * test.op_timeout.0).as_nanos() as u64);
+        let state = |it: &Pending| match it.failures > 0 && it.last_failure.invoked_ns >= recent_ns {
+            true => Serving::Refused,
+            false => Serving::Untested,
+        };
+        let (_, pending) = load.unserved(cluster, view, cutoff_ns);
+        let states = pending.iter().filter(|it| !it.has_moved).map(state);
+        states.max().unwrap_or(Serving::All)
     }
 
     fn lagging_reads(&self) -> u64 {
@@ -102,6 +120,8 @@ pub(crate) struct Outcome {
     pub(crate) notes: Vec<String>,
 }
 
+/// A refused operation is awaited while clients request it at least this often.
+const REPEAT_TIME: Duration = Duration::from_secs(5);
 const LOAD_POLL: Duration = Duration::from_millis(20);
 
 impl Context {
@@ -122,6 +142,24 @@ impl Context {
         let late = || Duration::from_nanos(self.clock().now_ns().saturating_sub(due_ns));
         while !is_served() && late() < self.scale.start_timeout() / 2 && !stop.wait(LOAD_POLL) {}
         late()
+    }
+
+    /// In a generated schedule with fixed times, a node of a user's system gets the recovery time before a fault restarts it.
+    fn decide_restart(&self, step: Step<'_>, schedule: &Schedule, cluster: &Observed<'_>) -> Hold {
+        let episode = step.fault.start_ms..=step.fault.stop_ms;
+        let mut faults = schedule.events.iter().filter(|it| episode.contains(&it.start_ms));
+        let applies = step.is_start
+            && step.is_healed
+            && faults.any(|it| restarts(it.variant.kind()))
+            && !self.scale.is_base
+            && !has_own_timing(&self.test);
+        if !applies || pacing::serving(step.waited, cluster) != Serving::Refused {
+            Hold::Release
+        } else if step.waited < pacing::recovery_time(&self.test, &self.scale, self.start_up) {
+            Hold::Keep
+        } else {
+            Hold::Abandon
+        }
     }
 
     /// Conducts the schedule, and those that replace it.
@@ -154,7 +192,7 @@ impl Context {
         let origin_ns = self.origin_ns + postponed.as_nanos() as u64;
         let mut holder = Holder::new(self.test.clone(), self.scale, postponed);
         let new_pacer = || Pacer::new(self.test.clone(), self.scale, self.origin_ns, self.start_up);
-        let pacer = RefCell::new(self.test.is_paced.then(new_pacer));
+        let mut pacer = self.test.is_paced.then(new_pacer);
         let observed = Observed {
             context: &self,
             outage: Cell::new(None),
@@ -175,7 +213,7 @@ impl Context {
                 // After a crash the run cannot pass, and the other nodes may be no quorum.
                 let has_crash = !log.state().crashed.is_empty();
                 let held = step.healed().filter(|held| held.event.removes_leader());
-                let decision = match (&mut *pacer.borrow_mut(), held) {
+                let decision = match (&mut pacer, held) {
                     (Some(pacer), _) => pacer.decide(step, has_crash, &observed),
                     (None, Some(held)) if !has_crash => {
                         let now_ns = clock.now_ns();
@@ -183,6 +221,7 @@ impl Context {
                         let age = Duration::from_nanos(now_ns - held.start_ns);
                         holder.decide(held, succession, age, (now_ns - origin_ns) / 1_000_000)
                     }
+                    (None, None) if !has_crash => self.decide_restart(step, &schedule, &observed),
                     (None, _) => Hold::Release,
                 };
                 let mut state = log.state();
@@ -201,11 +240,19 @@ impl Context {
             let now_ns = || clock.now_ns();
             let mut sink = |event| {
                 control.iter_mut().for_each(|control| control.observe(&event));
-                if let (Some(pacer), Event::Stopped { stop_ns, .. }) = (&mut *pacer.borrow_mut(), &event) {
-                    pacer.healed(*stop_ns);
-                    self.load.generator().await_convergence();
-                }
+                let (is_start, healed_ns) = match &event {
+                    Event::Stopped { stop_ns, .. } => (false, Some(*stop_ns)),
+                    other => (matches!(other, Event::Started { .. }), None),
+                };
                 log.take(event, events);
+                if is_start {
+                    self.load.service.suspend();
+                } else if let Some(healed_ns) = healed_ns.filter(|_| !log.has_active_fault()) {
+                    self.load.service.expect(healed_ns);
+                    if self.test.is_paced {
+                        self.load.generator().await_convergence();
+                    }
+                }
             };
             let conducted = conduct_paced(&schedule, arena, &now_ns, origin_ns, stop, &mut sink, &mut hold);
             let is_whole = conducted.as_ref().is_ok_and(|it| *it == Conducted::default());
@@ -216,9 +263,7 @@ impl Context {
                 None => {
                     log.state().control = control.map(|control| control.finish(is_whole));
                     self.load.served.restart(clock.now_ns());
-                    let (test, notes) = pacer
-                        .into_inner()
-                        .map_or((holder.test, holder.notes), Pacer::finish);
+                    let (test, notes) = pacer.map_or((holder.test, holder.notes), Pacer::finish);
                     return Outcome {
                         conducted,
                         test,

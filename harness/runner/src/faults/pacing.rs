@@ -11,9 +11,11 @@ use splitbrain_nemesis::schedule::FaultKind;
 
 use super::failovers::Succession;
 use super::holding::{ATTEMPTS, FIRST_WAIT, SETTLE_AFTER_TIMEOUT};
+use crate::cluster::recovery::Limits;
 use crate::config::test_file::Test;
 use crate::config::time_scale::{Failover, LONG_FAULT, TimeScale};
 use crate::units::Span;
+use crate::workload::ops::EVENTUAL;
 
 /// How long a fault continues after the takeover, so that clients use both sides. It exceeds the default operation timeout.
 const AFTER_TAKEOVER: Duration = Duration::from_secs(1);
@@ -22,8 +24,14 @@ const AFTER_RECOVERY: Duration = Duration::from_millis(500);
 /// What an episode may need beyond its first fault, and the fault-free end of the load.
 const RESERVE: Duration = Duration::from_secs(6);
 
-const LATE_NOTE: &str =
-    "a fault began before the cluster served again; if it recovers slowly, give --failover-time";
+/// Whether the nodes serve again what they served before the last fault. The worst case comes last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Serving {
+    All,
+    /// The requests that would show it have not completed.
+    Untested,
+    Refused,
+}
 
 /// What the clients and the status requests show.
 pub(super) trait Observer {
@@ -31,8 +39,8 @@ pub(super) trait Observer {
     fn now_ns(&self) -> u64;
     /// Whether the other nodes have taken over since the fault began.
     fn succession(&self, held: Held<'_>) -> Succession;
-    /// The number of nodes that have served a request sent after `since_ns`, or 0 if none of these was an update.
-    fn serving_nodes(&self, since_ns: u64) -> usize;
+    /// The state of the operations that were pending at `cutoff_ns`.
+    fn serving(&self, cutoff_ns: u64) -> Serving;
     /// See [`OpGenerator::lagging_reads`](crate::workload::OpGenerator::lagging_reads).
     fn lagging_reads(&self) -> u64;
 }
@@ -44,8 +52,8 @@ pub(super) struct Pacer {
     scale: TimeScale,
     /// When the load began.
     origin_ns: u64,
-    /// How long the cluster may take to serve again.
-    recovery_wait: Duration,
+    /// How long the cluster took to start.
+    start_up: Duration,
     /// How long the latest takeover from an unresponsive node took.
     takeover: Option<Duration>,
     /// The consecutive faults that were healed without a takeover.
@@ -54,13 +62,8 @@ pub(super) struct Pacer {
     settle: Duration,
     /// The last fault whose wait has ended.
     released: Option<u32>,
-    /// How many nodes served before the latest episode.
-    serving: usize,
-    /// Whether fewer did when it began.
-    was_late: bool,
-    /// When the last of the started faults ends, in the schedule, and when one was last healed.
+    /// When the last of the started faults ends, in the schedule.
     scheduled_end_ms: u64,
-    healed_ns: u64,
     /// Since when the cluster has served, during the current wait.
     served_after: Option<Duration>,
     /// The number of lagging reads in the current wait, and when it last changed.
@@ -79,26 +82,18 @@ impl Pacer {
             test,
             scale,
             origin_ns,
-            recovery_wait: scale.recovery_timeout(start_up),
+            start_up,
             takeover: scale.failover_time,
             timeouts: 0,
             settle: Duration::ZERO,
             released: None,
-            serving: 0,
-            was_late: false,
             scheduled_end_ms: 0,
-            healed_ns: 0,
             served_after: None,
             lag: (0, Duration::ZERO),
             delays: BTreeMap::new(),
             delayed: Duration::ZERO,
             notes: Vec::new(),
         }
-    }
-
-    /// Records that a fault has been healed.
-    pub(super) fn healed(&mut self, now_ns: u64) {
-        self.healed_ns = now_ns;
     }
 
     /// Decides about a step that is due. Nothing is awaited once the cluster `is_broken`.
@@ -115,7 +110,7 @@ impl Pacer {
             false => step.healed().filter(is_awaited),
         };
         if begins_episode
-            && (left < step.fault.duration() + RESERVE || self.has_diverged(step.waited, cluster))
+            && (left < step.fault.duration() + RESERVE || self.has_not_recovered(step.waited, cluster))
         {
             self.test.schedule.events.truncate(step.fault.id as usize);
             return Hold::Abandon;
@@ -179,9 +174,6 @@ impl Pacer {
         if self.scale.adapts() && self.scale.is_exceeded_by(took) {
             let measured = Span::millis(Span(took).as_millis().next_multiple_of(100));
             (self.test.measured_failover_time, self.scale.failover_time) = (Some(measured), Some(measured.0));
-            self.recovery_wait = self
-                .recovery_wait
-                .max(self.scale.recovery_timeout(Duration::ZERO));
         }
     }
 
@@ -209,40 +201,43 @@ impl Pacer {
         self.timeouts += 1;
     }
 
-    /// Whether reads still lack acknowledged updates at the end of the wait. Reads of a large set are too rare to show that.
-    fn has_diverged(&mut self, waited: Duration, cluster: &impl Observer) -> bool {
-        let reads = cluster.lagging_reads();
+    /// How long the replicas may take to converge. Only eventual consistency allows the whole recovery time.
+    fn convergence_wait(&self) -> Duration {
+        match self.test.read_modes.iter().any(|mode| mode.claim == EVENTUAL) {
+            true => recovery_time(&self.test, &self.scale, self.start_up),
+            false => self.scale.recovery_timeout(self.start_up),
+        }
+    }
+
+    /// Whether requests are still refused, or reads still lack acknowledged updates, at the end of the wait. Reads of a large
+    /// set are too rare to show that.
+    fn has_not_recovered(&mut self, waited: Duration, cluster: &impl Observer) -> bool {
+        let (reads, wait) = (cluster.lagging_reads(), self.convergence_wait());
         if reads != self.lag.0 {
             self.lag = (reads, waited);
         }
-        self.test.has_omitted_faults |=
-            reads > 0 && waited >= self.recovery_wait && self.lag.1 >= self.recovery_wait / 2;
+        self.test.has_omitted_faults |= reads > 0 && waited >= wait && self.lag.1 >= wait / 2
+            || waited >= recovery_time(&self.test, &self.scale, self.start_up)
+                && serving(waited, cluster) == Serving::Refused;
         self.test.has_omitted_faults
     }
 
-    /// Whether fewer nodes serve than before the last episode. They are counted, because a failover changes which ones serve.
     fn awaits_service(&mut self, is_healed: bool, waited: Duration, cluster: &impl Observer) -> bool {
-        let serving = cluster.serving_nodes(self.healed_ns);
-        if is_healed && serving >= self.serving && self.lag.0 == 0 {
+        let is_pending = match serving(waited, cluster) {
+            Serving::All => false,
+            Serving::Untested => waited < self.test.op_timeout.0 + AFTER_RECOVERY,
+            Serving::Refused => true,
+        };
+        let is_healing = !is_healed && waited < self.scale.recovery_timeout(self.start_up);
+        let is_lagging = self.lag.0 > 0 && waited < self.convergence_wait();
+        if !(is_pending || is_healing || is_lagging) {
             self.served_after.get_or_insert(waited);
         }
-        let waits = match self.served_after {
+        match self.served_after {
             Some(Duration::ZERO) => false,
             Some(after) => waited < after + AFTER_RECOVERY,
-            None => waited < self.recovery_wait,
-        };
-        if !waits {
-            let is_late = serving < self.serving;
-            // One slow recovery lowers no expectation, but a second one in a row does.
-            if !is_late || self.was_late {
-                self.serving = serving;
-            }
-            self.was_late = is_late;
-            if is_late && !self.notes.iter().any(|note| note == LATE_NOTE) {
-                self.notes.push(LATE_NOTE.to_owned());
-            }
+            None => true,
         }
-        waits
     }
 
     /// Records the wait so far, because the run may stop before it ends.
@@ -277,6 +272,18 @@ impl Pacer {
         self.test.time_limit = self.test.time_limit.max(Span::seconds(end_ms.div_ceil(1_000)));
         (self.test, self.notes)
     }
+}
+
+/// The state of the operations that were pending when a step became due, `waited` ago.
+pub(super) fn serving(waited: Duration, cluster: &impl Observer) -> Serving {
+    cluster.serving(cluster.now_ns().saturating_sub(waited.as_nanos() as u64))
+}
+
+pub(super) fn recovery_time(test: &Test, scale: &TimeScale, start_up: Duration) -> Duration {
+    let limits = test
+        .system()
+        .map(|system| Limits::new(system, scale, start_up, test.time_limit.0));
+    limits.ok().and_then(|it| it.recovery_time).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -61,13 +61,7 @@ impl State {
 impl State {
     /// A node that this fault has restarted no longer needs a restart after an earlier disk error.
     fn forget_survivors(&mut self, id: u32) {
-        use FaultKind::{Kill, Power, Terminate, TornWrite, Upgrade};
-        let restarts = |fault: &&FaultRecord| {
-            matches!(
-                fault.kind.parse(),
-                Ok(Kill | Power | Terminate | TornWrite | Upgrade)
-            )
-        };
+        let restarts = |fault: &&FaultRecord| fault.kind.parse().is_ok_and(restarts);
         let Some(fault) = self.faults.get(&id).filter(restarts) else {
             return;
         };
@@ -255,6 +249,12 @@ impl NemesisLog {
     pub(crate) fn failure(&self) -> Option<io::Error> {
         self.state().failure.take()
     }
+}
+
+/// Whether a fault of this type restarts its nodes.
+pub(crate) fn restarts(kind: FaultKind) -> bool {
+    use FaultKind::{CrashLoop, Kill, Power, Terminate, TornWrite, Upgrade};
+    matches!(kind, CrashLoop | Kill | Power | Terminate | TornWrite | Upgrade)
 }
 
 fn started(fault: &FaultRecord) -> NemesisEvent {

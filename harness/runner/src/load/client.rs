@@ -16,8 +16,9 @@ use tokio::time;
 
 use super::errors::{Errors, Request};
 use super::response::{interpret, perform};
-use super::service::{Attempt, Cause, Operation, Service};
+use super::service::{Attempt, Cause, Operation, Pending, Service};
 use super::{Latencies, NodeSession, Pace, Served};
+use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
 use crate::failure::Failure;
 use crate::history::{Event, NemesisLog, Pen, Response};
@@ -153,6 +154,20 @@ impl Load {
         interpret(&mut **decoder, (Thread(0), op), late, self.nodes.len()).1
     }
 
+    /// What the members have not served since `cutoff_ns`: those with corrupted files, which may refuse to serve, and the others.
+    pub(crate) fn unserved(
+        &self,
+        cluster: &Cluster,
+        view: &View,
+        cutoff_ns: u64,
+    ) -> (Vec<Pending>, Vec<Pending>) {
+        let roles = Vec::from_iter((0..self.nodes.len()).map(|node| view.is_leader(node)));
+        let pending = self.service.pending(&roles, cutoff_ns).into_iter();
+        pending
+            .filter(|it| !view.is_outside(it.node))
+            .partition(|it| cluster.is_corrupted(Node(it.node as u16 + 1)))
+    }
+
     /// The generator.
     pub fn generator(&self) -> MutexGuard<'_, Box<dyn OpGenerator>> {
         self.generator.lock().unwrap_or_else(PoisonError::into_inner)
@@ -246,6 +261,7 @@ impl Client {
                 if self.session.omits(&op) {
                     continue;
                 }
+                let op = self.retry_of_refused_key(&op).unwrap_or(op);
                 let invoked = self.invoke(&op, due_ns.take()).await?;
                 if !invoked.continues {
                     break invoked.refused;
@@ -270,6 +286,29 @@ impl Client {
         self.session.node()
     }
 
+    /// Whether its node responds, but only with refusals that its role allows. Such a node takes no part in the final reads.
+    pub(crate) fn is_at_standby(&self) -> bool {
+        let role = self.load.view.get().and_then(|view| view.is_leader(self.node()));
+        !self.is_unanswered && self.load.service.is_standby(self.node(), role)
+    }
+
+    fn operation(&self, op: &Op) -> Operation {
+        Operation {
+            name: op.f,
+            read_mode: (op.effect == Effect::Reads).then_some(self.placement.read_mode),
+        }
+    }
+
+    /// The same request for a key that its node has stopped serving, if one is due.
+    fn retry_of_refused_key(&self, op: &Op) -> Option<Op> {
+        let (mut request, now_ns) = (op.as_register()?, self.load.pen.clock().now_ns());
+        request.key.0 = self
+            .load
+            .service
+            .key_to_retry(self.node(), self.operation(op), now_ns)?;
+        Some(Op::register(request))
+    }
+
     /// Records the error of a request, and whether its node served it.
     fn account_for(&mut self, op: &Op, (node, invoked_ns): (usize, u64), completion: &Completion) {
         let load = &*self.load;
@@ -290,13 +329,11 @@ impl Client {
             Some(code) if completion.reply.is_some() && code.is_definite() => Some(Cause::Rejection),
             Some(_) => Some(Cause::Unknown),
         };
-        let operation = Operation {
-            name: op.f,
-            read_mode: (op.effect == Effect::Reads).then_some(self.placement.read_mode),
-        };
+        let operation = self.operation(op);
         load.service.record(&Attempt {
             node,
             operation,
+            key: op.as_register().map(|request| request.key.0),
             invoked_ns,
             is_leader: load.view.get().and_then(|view| view.is_leader(node)),
             receiver: self.session.receiver(node),

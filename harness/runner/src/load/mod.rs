@@ -8,6 +8,7 @@ pub(crate) mod final_reads;
 mod large_reads;
 mod latency;
 mod pace;
+pub(crate) mod propagation;
 pub(crate) mod read_cost;
 pub mod response;
 mod served;

@@ -66,19 +66,6 @@ impl Served {
         self.reads[read_mode].load(Ordering::Relaxed)
     }
 
-    /// The number of nodes that have served an operation invoked after `since_ns`, or 0 if none has acknowledged an update.
-    pub(crate) fn serving_nodes(&self, since_ns: u64, weights: Weights) -> usize {
-        let is_later = |ns: &AtomicU64| ns.load(Ordering::Relaxed) > since_ns;
-        match (0..self.latest_ns.len()).any(|node| self.acknowledged_ns(node, weights) > since_ns) {
-            true => self
-                .latest_ns
-                .iter()
-                .filter(|of_node| of_node.iter().any(is_later))
-                .count(),
-            false => 0,
-        }
-    }
-
     /// When the latest update that `node` acknowledged was invoked; for a workload without updates, its latest ok operation.
     #[must_use]
     pub fn acknowledged_ns(&self, node: usize, weights: Weights) -> u64 {

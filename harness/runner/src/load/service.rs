@@ -1,11 +1,20 @@
-//! Which node serves which operation, so that a run can require the same service after its faults.
+//! Which node serves which operation, so that a run can require the same service whenever no fault is active.
 //!
 //! Many systems serve an operation only in one role. A node must therefore serve an operation again only if it has served it,
 //! and if some node has served it in the role that this one has now.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+mod keys;
 
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use keys::Keys;
+
+/// Fewer consecutive failures may be chance.
+pub(crate) const FAILURES_MIN: u64 = 5;
+/// The start of the fault-free period while a fault is active.
+const SUSPENDED: u64 = u64::MAX;
 /// Roles are polled, so a success counts for a role only after this long in it.
 const ROLE_SETTLED_NS: u64 = 1_000_000_000;
 /// A node that refuses this many requests before it first serves them was not responsible for them then.
@@ -39,6 +48,8 @@ pub(crate) struct Attempt<'a> {
     /// The node that received it, if that is known. A driver may route it to another one.
     pub(crate) receiver: Option<usize>,
     pub(crate) operation: Operation,
+    /// The key, if it is a register.
+    pub(crate) key: Option<u64>,
     pub(crate) invoked_ns: u64,
     /// Whether the node was a leader, if that is known.
     pub(crate) is_leader: Option<bool>,
@@ -51,13 +62,15 @@ pub(crate) struct Attempt<'a> {
 pub(crate) struct Pending {
     pub(crate) node: usize,
     pub(crate) operation: Operation,
+    /// Set if it serves the operation for other keys.
+    pub(crate) key: Option<u64>,
     /// Since when it has not been served, not counting the time of the faults or of another role.
     pub(crate) since_ns: u64,
     /// When the last request that it served was invoked.
     pub(crate) last_served_ns: Option<u64>,
     /// The mean interval between its requests.
     pub(crate) interval_ns: u64,
-    /// How many requests have failed since [`Service::expect`].
+    /// How many requests have failed since then.
     pub(crate) failures: u64,
     pub(crate) last_failure: Failure,
     /// The last response that arrived after its timeout, as a phrase.
@@ -66,6 +79,27 @@ pub(crate) struct Pending {
     pub(crate) may_be_result: bool,
     /// Whether a node that refused it at first has taken it over, although the status shows no such change of roles.
     pub(crate) has_moved: bool,
+}
+
+impl Pending {
+    /// Whether it has been refused for the whole recovery time.
+    pub(crate) fn is_lost(&self, now_ns: u64, recovery_time: Duration) -> bool {
+        let age = |ns: u64| Duration::from_nanos(ns.saturating_sub(self.since_ns));
+        // Clients may have left the node after its first failures.
+        let is_recent = age(self.last_failure.invoked_ns) >= recovery_time / 2;
+        self.failures >= FAILURES_MIN && is_recent && age(now_ns) >= recovery_time
+    }
+}
+
+/// An operation that a node has always refused, although another node served it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct NeverServed {
+    pub(crate) node: usize,
+    pub(crate) operation: Operation,
+    pub(crate) peer: usize,
+    /// Whether the two are known to have had the same role. Otherwise, the node may be a standby.
+    pub(crate) has_same_role: bool,
+    pub(crate) error: String,
 }
 
 /// A request that failed.
@@ -88,9 +122,10 @@ struct Entry {
     initial_refusals: u64,
     /// Whether another node was responsible for it before this one.
     is_successor: bool,
-    /// The failures since the last success.
+    /// The failures since the last success or fault.
     failures: u64,
-    /// [`Service::expect`] resets it.
+    /// The failures without an active fault, as a follower and as a leader.
+    refusals: [u64; 2],
     last_failure: Failure,
     /// The last late response while it was pending.
     late_response: Option<String>,
@@ -102,6 +137,7 @@ struct Entry {
     role: (Option<bool>, u64),
     /// Set until it is served again.
     pending_since_ns: Option<u64>,
+    keys: Keys,
 }
 
 /// The entries of each node.
@@ -111,12 +147,14 @@ type Nodes = Vec<Vec<(Operation, Entry)>>;
 #[derive(Debug)]
 pub(crate) struct Service {
     nodes: Mutex<Nodes>,
+    /// When the last fault was healed, or [`SUSPENDED`].
+    healed_ns: AtomicU64,
     /// Slows a closed loop, so that a long wait neither saturates the host nor fills the history.
     pub(crate) is_throttled: AtomicBool,
 }
 
 impl Entry {
-    fn note(&mut self, attempt: &Attempt<'_>) {
+    fn note(&mut self, attempt: &Attempt<'_>, healed_ns: u64) {
         let invoked_ns = attempt.invoked_ns;
         let (count, first_ns, _) = self.requests;
         self.requests = (
@@ -128,15 +166,36 @@ impl Entry {
             self.role = (attempt.is_leader, self.role.0.map_or(0, |_| invoked_ns));
         }
         let Some((error, cause)) = attempt.error else {
+            attempt.key.inspect(|key| self.keys.served(*key, invoked_ns));
             return self.note_success(invoked_ns, attempt.is_leader);
         };
+        if invoked_ns < healed_ns {
+            return;
+        }
         self.failures += 1;
+        attempt
+            .is_leader
+            .inspect(|role| self.refusals[usize::from(*role)] += 1);
         self.last_failure = Failure {
             invoked_ns,
             receiver: attempt.receiver,
             error: error.chars().take(ERROR_CHARS_MAX).collect(),
             cause,
         };
+        if let Some(key) = attempt.key.filter(|_| self.last_served_ns() >= Some(healed_ns)) {
+            self.keys.refused(key, &self.last_failure, healed_ns == 0);
+        }
+        if self.failures >= FAILURES_MIN {
+            self.require(healed_ns);
+        }
+    }
+
+    fn last_served_ns(&self) -> Option<u64> {
+        self.served_ns.map(|(_, last_ns)| last_ns)
+    }
+
+    fn require(&mut self, healed_ns: u64) {
+        self.pending_since_ns = Some(self.last_served_ns().unwrap_or(0).max(healed_ns));
     }
 
     fn note_success(&mut self, invoked_ns: u64, is_leader: Option<bool>) {
@@ -183,23 +242,24 @@ fn peers(nodes: &Nodes, operation: Operation) -> Vec<&Entry> {
     all.filter(|it| it.0 == operation).map(|it| &it.1).collect()
 }
 
-/// Whether exactly as many nodes serve an operation as at first, and a successor is among them.
+/// Whether exactly as many nodes serve an operation as at first, and it has had a successor. It may have moved back since.
 ///
 /// A node that was slow to start looks like a successor too. If several nodes shared the operation, the one that no longer
 /// serves it must therefore show that it has another role.
 fn has_moved(peers: &[&Entry], has_other_role: bool) -> bool {
-    let serving: Vec<_> = peers.iter().filter(|it| it.is_served()).collect();
+    let serving = peers.iter().filter(|it| it.is_served()).count();
     let at_first = peers
         .iter()
         .filter(|it| it.served_ns.is_some() && !it.is_successor)
         .count();
-    serving.iter().any(|it| it.is_successor) && serving.len() == at_first && (at_first == 1 || has_other_role)
+    peers.iter().any(|it| it.is_successor) && serving == at_first && (at_first == 1 || has_other_role)
 }
 
 impl Service {
     pub(crate) fn new(nodes: usize) -> Self {
         Self {
             nodes: Mutex::new((0..nodes).map(|_| Vec::new()).collect()),
+            healed_ns: AtomicU64::new(0),
             is_throttled: AtomicBool::new(false),
         }
     }
@@ -233,7 +293,7 @@ impl Service {
                 }
             }
         }
-        nodes[node][index].1.note(attempt);
+        nodes[node][index].1.note(attempt, self.healed_ns());
     }
 
     /// Records the response to a request that had timed out. It does not count as service.
@@ -247,35 +307,57 @@ impl Service {
         }
     }
 
-    /// From now on, requires a success of each operation that has had none since `healed_ns`, or whose last request failed.
+    fn healed_ns(&self) -> u64 {
+        self.healed_ns.load(Ordering::Relaxed)
+    }
+
+    /// Requires nothing while a fault is active.
+    pub(crate) fn suspend(&self) {
+        self.expect(SUSPENDED);
+    }
+
+    /// Requires a success of each operation after the last fault was healed.
     pub(crate) fn expect(&self, healed_ns: u64) {
-        for (_, entry) in self.nodes().iter_mut().flatten() {
-            let last_ns = entry.served_ns.map_or(0, |(_, last_ns)| last_ns);
-            let is_pending = std::mem::take(&mut entry.failures) > 0 || last_ns < healed_ns;
-            entry.pending_since_ns = is_pending.then_some(last_ns.max(healed_ns));
-            entry.last_failure = Failure::default();
+        let mut nodes = self.nodes();
+        self.healed_ns.store(healed_ns, Ordering::Relaxed);
+        for (_, entry) in nodes.iter_mut().flatten() {
+            entry.pending_since_ns = (entry.last_served_ns() < Some(healed_ns)).then_some(healed_ns);
+            (entry.failures, entry.late_response) = (0, None);
+            entry.keys.forget_refusals();
         }
     }
 
-    /// What is still pending, given whether each node is a leader now.
-    pub(crate) fn pending(&self, roles: &[Option<bool>]) -> Vec<Pending> {
+    /// Also requires another success of each operation whose last request failed.
+    pub(crate) fn expect_failed(&self) {
+        for (_, entry) in self.nodes().iter_mut().flatten().filter(|it| it.1.failures > 0) {
+            entry.require(self.healed_ns());
+        }
+    }
+
+    /// A key that this node has stopped serving, if its next request of this type should try it again.
+    pub(crate) fn key_to_retry(&self, node: usize, operation: Operation, now_ns: u64) -> Option<u64> {
+        let mut nodes = self.nodes();
+        let (_, entry) = nodes[node].iter_mut().find(|it| it.0 == operation)?;
+        entry.keys.next_retry(now_ns)
+    }
+
+    /// What has been pending since `cutoff_ns` or earlier, given whether each node is a leader now.
+    pub(crate) fn pending(&self, roles: &[Option<bool>], cutoff_ns: u64) -> Vec<Pending> {
         let (nodes, mut pending) = (self.nodes(), Vec::new());
         for (node, entries) in nodes.iter().enumerate() {
             let serves_others = entries.iter().any(|it| it.1.is_served());
             for (operation, entry) in entries {
                 let (peers, failure) = (peers(&nodes, *operation), &entry.last_failure);
-                let Some(since_ns) = entry
-                    .pending_since_ns
-                    .filter(|_| entry.is_required(roles[node], &peers))
-                else {
+                if !entry.is_required(roles[node], &peers) {
                     continue;
-                };
+                }
                 let fails_alike = |it: &&Entry| !it.is_served() || it.last_failure.error == failure.error;
-                pending.push(Pending {
+                let whole = |since_ns: u64| Pending {
                     node,
                     operation: *operation,
+                    key: None,
                     since_ns: since_ns.max(entry.role.1),
-                    last_served_ns: entry.served_ns.map(|(_, last_ns)| last_ns),
+                    last_served_ns: entry.last_served_ns(),
                     interval_ns: entry.interval_ns(),
                     failures: entry.failures,
                     last_failure: failure.clone(),
@@ -283,11 +365,67 @@ impl Service {
                     may_be_result: failure.cause == Cause::Rejection
                         && serves_others
                         && peers.iter().all(fails_alike),
-                    has_moved: has_moved(&peers, serves_others && roles[node].is_none()),
-                });
+                    has_moved: !entry.is_served()
+                        && has_moved(&peers, serves_others && roles[node].is_none()),
+                };
+                if let Some(since_ns) = entry.pending_since_ns.filter(|ns| *ns <= cutoff_ns) {
+                    pending.push(whole(since_ns));
+                    continue;
+                }
+                let is_sharded = peers.iter().any(|it| it.keys.is_shard);
+                for refused in entry.keys.refusals().filter(|it| it.since_ns <= cutoff_ns) {
+                    let serves_it =
+                        |it: &&Entry| it.keys.last_served_ns(refused.key) > Some(refused.since_ns);
+                    pending.push(Pending {
+                        key: Some(refused.key),
+                        last_served_ns: entry.keys.last_served_ns(refused.key),
+                        failures: refused.failures,
+                        last_failure: refused.last_failure.clone(),
+                        has_moved: is_sharded && peers.iter().any(serves_it),
+                        ..whole(refused.since_ns)
+                    });
+                }
             }
         }
         pending
+    }
+
+    /// What nodes have never served, unlike their peers. The first `voters` nodes are compared, and so are the others.
+    pub(crate) fn never_served(&self, voters: usize) -> Vec<NeverServed> {
+        let nodes = self.nodes();
+        let entries = (nodes.iter().enumerate()).flat_map(|(node, all)| all.iter().map(move |it| (node, it)));
+        let never = |(node, (operation, entry)): (usize, &(Operation, Entry))| {
+            let has_same_role = entry.role.0.is_some();
+            let did_serve = |other: &Entry| match has_same_role {
+                true => (0..2).any(|role| other.roles[role] && entry.refusals[role] >= FAILURES_MIN),
+                false => other.served_ns.is_some() && entry.initial_refusals >= FAILURES_MIN,
+            };
+            let mut peers = entries
+                .clone()
+                .filter(|(other, _)| (*other < voters) == (node < voters));
+            let (peer, _) = peers.find(|(_, other)| other.0 == *operation && did_serve(&other.1))?;
+            entry.served_ns.is_none().then(|| NeverServed {
+                node,
+                operation: *operation,
+                peer,
+                has_same_role,
+                error: entry.last_failure.error.clone(),
+            })
+        };
+        entries.clone().filter_map(never).collect()
+    }
+
+    /// Whether a node refuses all requests, and its role does not require anything else.
+    pub(crate) fn is_standby(&self, node: usize, role: Option<bool>) -> bool {
+        let nodes = self.nodes();
+        let is_exempt = |(operation, entry): &(Operation, Entry)| {
+            let peers = peers(&nodes, *operation);
+            let is_served_in_role =
+                role.is_some_and(|role| peers.iter().any(|it| it.roles[usize::from(role)]));
+            let is_required = entry.is_required(role, &peers) && !has_moved(&peers, false);
+            entry.last_served_ns() < Some(entry.last_failure.invoked_ns) && !is_served_in_role && !is_required
+        };
+        !nodes[node].is_empty() && nodes[node].iter().all(is_exempt)
     }
 }
 

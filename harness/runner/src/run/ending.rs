@@ -18,53 +18,44 @@ use crate::config::control::Control;
 use crate::failure::Result;
 use crate::load::final_keys::FinalKeys;
 use crate::load::final_reads;
+use crate::load::propagation::Propagation;
 use crate::load::{Client, Load};
 use crate::verdict::service::Unserved;
 use crate::workload::Layout;
-use crate::workload::ops::EVENTUAL;
 
 /// How long the final reads of a fast system may take.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(4);
-/// How long the nodes of an eventually consistent system get to exchange their updates. Maelstrom allows the same.
-const PROPAGATION: Duration = Duration::from_secs(10);
 
 impl Stage<'_> {
+    pub(super) fn recovery_limits(&self, start_up: Duration) -> Limits {
+        match self.test.control {
+            Some(Control::Outage) => Limits::KEPT_DOWN,
+            _ => Limits::new(self.system, &self.scale, start_up, self.test.time_limit.0),
+        }
+    }
+
     /// Waits, under load, until the cluster has recovered and has served its clients again. Returns `None` if a node crashes or a
     /// signal comes first.
     pub(super) async fn await_recovery(
         &mut self,
-        view: &View,
-        load: &Load,
+        service_wait: &ServiceWait<'_>,
         start_up: Duration,
     ) -> Option<(Recovery, Option<Unserved>)> {
+        let (view, load, majority) = (
+            service_wait.view,
+            service_wait.load,
+            service_wait.has_majority_quorums,
+        );
         let has_deaths = |cluster: &Cluster| !cluster.deaths().is_ok_and(|deaths| deaths.is_empty());
         if self.interrupted.borrow().is_some() || has_deaths(&self.cluster) {
             return None;
         }
         let system = self.system;
         let (members, cluster, weights) = (self.members(), Arc::clone(&self.cluster), self.test.weights());
-        let limits = match self.test.control {
-            Some(Control::Outage) => Limits::KEPT_DOWN,
-            _ => Limits::new(system, &self.scale, start_up, self.test.time_limit.0),
-        };
+        let limits = self.recovery_limits(start_up);
         // The few operations of a slow Maelstrom run may all be of one kind.
         let may_go_on = !self.test.schedule.events.is_empty() || self.test.maelstrom().is_some();
         let ok_ops_min = self.test.ok_ops_min();
-        let majority = system.spec().is_some_and(|spec| spec.majority);
-        let service_wait = ServiceWait {
-            view,
-            load,
-            cluster: &cluster,
-            healed_ns: self
-                .log
-                .faults()
-                .iter()
-                .filter_map(|fault| fault.stop_ns)
-                .max()
-                .unwrap_or(0),
-            op_timeout: self.test.op_timeout.0,
-            has_majority_quorums: majority,
-        };
         let recovered = async {
             let recovery = recover(view, members, &cluster, system, limits);
             let mut recovery =
@@ -133,11 +124,24 @@ impl Stage<'_> {
                 ));
             }
         }
+        let is_standby = |client: &Client| client.is_at_standby();
+        if !clients.iter().all(is_standby) {
+            clients.retain(|client| !is_standby(client));
+        }
         let (members, has_keys) = (self.members(), !keys.is_empty());
+        let start_up = Duration::from_nanos(
+            after
+                .load_start_ns
+                .unwrap_or(0)
+                .saturating_sub(after.cluster_start_ns),
+        );
+        let recovery_time = self.recovery_limits(start_up).recovery_time.unwrap_or_default();
         let compared = async {
-            if self.test.read_modes.iter().any(|mode| mode.claim == EVENTUAL) {
-                self.progress.phase("waiting for updates to reach all nodes");
-                time::sleep(PROPAGATION).await;
+            if let Some(wait) = Propagation::of(&self.test, recovery_time, self.scale.recovery_time) {
+                self.progress.phase(&wait.describe());
+                let waited = wait.wait(&mut clients).await;
+                waited
+                    .map_err(|error| crate::failure::host("waiting for the updates to propagate", &error))?;
             }
             self.progress.phase("running the final reads");
             // Only registers are compared by version.

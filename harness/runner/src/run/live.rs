@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::{self, MissedTickBehavior};
 
 use super::progress::Progress;
+use super::service_wait::ServiceWait;
 use super::sources::Sources;
 use crate::cluster::clocks;
 use crate::cluster::cpu_demand::{Demand, Meter};
@@ -39,6 +40,7 @@ use crate::faults::quiet::Quiet;
 use crate::history::NemesisLog;
 use crate::history::Pen;
 use crate::load::errors::UpdateErrors;
+use crate::load::service::NeverServed;
 use crate::load::{Latencies, Load};
 use crate::logs::capture::ClientErrors;
 use crate::suite::{Outcome, Suite};
@@ -120,6 +122,7 @@ pub(super) struct Aftermath {
     pub(super) recovery: Option<Recovery>,
     /// What the nodes did not serve again; none if that was not awaited.
     pub(super) unserved: Option<Unserved>,
+    pub(super) never_served: Vec<NeverServed>,
     /// The first response that cannot be decoded.
     pub(super) corrupt_response: Option<Finding>,
     /// The errors of updates, for counterexamples.
@@ -234,6 +237,7 @@ impl Stage<'_> {
             failovers: None,
             recovery: None,
             unserved: None,
+            never_served: Vec::new(),
             corrupt_response: None,
             update_errors: UpdateErrors::default(),
             reach: None,
@@ -302,9 +306,20 @@ impl Stage<'_> {
         let load = Arc::clone(&running.load);
         let nemesis = self.start_nemesis(view, &running, changes.clone())?;
         let clocks = self.read_clocks()?;
-        let monitored = self
-            .monitor(view, &load, &mut sources, &nemesis, changes.as_deref())
-            .await;
+        let (cluster, log, mut outage) = (Arc::clone(&self.cluster), Arc::clone(&self.log), None);
+        let service = ServiceWait {
+            view,
+            load: &load,
+            cluster: &cluster,
+            log: &log,
+            op_timeout: self.test.op_timeout.0,
+            has_majority_quorums: self.system.spec().is_some_and(|spec| spec.majority),
+        };
+        let recovery_time = self.recovery_limits(running.start_up).recovery_time;
+        let monitored = tokio::select! {
+            monitored = self.monitor(view, &load, &mut sources, &nemesis, changes.as_deref()) => monitored,
+            never = service.watch(recovery_time.unwrap_or(Duration::MAX), &mut outage) => match never {},
+        };
         // Heal first, so that the cluster can respond to the last requests.
         self.heal(view, nemesis, clocks, after).await;
         after.troubles.extend(changes.as_ref().and_then(|it| it.error()));
@@ -315,7 +330,8 @@ impl Stage<'_> {
             is_intact: polled.is_ok() && changes.is_none_or(|it| !it.is_replacing_servers()),
             is_decided: matches!(polled, Ok(true)),
         };
-        self.recover(&ending, running.start_up, after).await;
+        self.recover(&ending, &service, outage, running.start_up, after)
+            .await;
         let mut result = polled.map(drop);
         for source in &mut sources {
             result = result.and(source.stop(self).await);
@@ -430,15 +446,35 @@ impl Stage<'_> {
         }
     }
 
-    /// Continues the load until the cluster has recovered, if the verdict depends on that.
-    async fn recover(&mut self, ending: &Ending<'_>, start_up: Duration, after: &mut Aftermath) {
+    /// Continues the load until the cluster has recovered, if the verdict depends on that. `outage` is an earlier loss of service.
+    async fn recover(
+        &mut self,
+        ending: &Ending<'_>,
+        service: &ServiceWait<'_>,
+        mut outage: Option<Unserved>,
+        start_up: Duration,
+        after: &mut Aftermath,
+    ) {
         let clock = self.pen.clock();
         if ending.needs_evidence(after) {
-            let (recovery, unserved) = self
-                .await_recovery(ending.view, ending.load, start_up)
-                .await
-                .unzip();
-            (after.recovery, after.unserved) = (recovery, unserved.flatten());
+            // A slow failover may have raised the recovery time since.
+            let recovery_time = self.recovery_limits(start_up).recovery_time;
+            outage
+                .iter_mut()
+                .for_each(|it| it.recovery_time = recovery_time.unwrap_or(Duration::MAX));
+            let outage = outage.filter(Unserved::has_loss);
+            let (recovery, unserved) = self.await_recovery(service, start_up).await.unzip();
+            let unserved = unserved.flatten();
+            let is_certain = |it: &Unserved| it.has_loss() && !it.is_host_busy();
+            after.unserved = match outage {
+                Some(outage) if is_certain(&outage) || !unserved.as_ref().is_some_and(is_certain) => {
+                    Some(outage)
+                }
+                _ => unserved,
+            };
+            after.recovery = recovery;
+            after.never_served = ending.load.service.never_served(self.test.layout().voters);
+            after.never_served.retain(|it| !ending.view.is_outside(it.node));
             match Reach::observe(&self.cluster, clock.now_ns()) {
                 Ok(reach) => after.reach = Some(reach),
                 Err(failure) => after.troubles.push(failure.to_string()),

@@ -1,10 +1,11 @@
-//! Continues the load after the faults until every node serves its clients again, or the recovery time has passed.
+//! Watches for lost service between the faults, and continues the load after them until every node serves its clients again.
 
+use std::convert::Infallible;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::events::Events;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -12,9 +13,11 @@ use crate::cluster::nodes::Cluster;
 use crate::cluster::overload::Overload;
 use crate::cluster::recovery::Recovery;
 use crate::cluster::view::View;
+use crate::history::NemesisLog;
 use crate::load::Load;
 use crate::load::service::Pending;
-use crate::verdict::service::{Unserved, is_lost};
+use crate::verdict::disk_errors;
+use crate::verdict::service::Unserved;
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long an operation is awaited that no client requests, beyond the timeouts of a request in flight.
@@ -24,6 +27,8 @@ const REQUEST_INTERVALS: u32 = 5;
 /// After this long, a closed loop is slowed down.
 const THROTTLE_AFTER: Duration = Duration::from_secs(3);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// Between the faults, the load of the host is measured once an operation has been refused for this long.
+const SUSPECT_NS: u64 = 2_000_000_000;
 const EXISTING: &str = "the load of an existing cluster's machines is unknown";
 
 /// What the wait depends on.
@@ -31,43 +36,63 @@ pub(super) struct ServiceWait<'a> {
     pub(super) view: &'a View,
     pub(super) load: &'a Load,
     pub(super) cluster: &'a Cluster,
-    /// When the last fault was healed; 0 without faults.
-    pub(super) healed_ns: u64,
+    pub(super) log: &'a NemesisLog,
     pub(super) op_timeout: Duration,
     /// Whether the system must serve while a corrupted minority does not.
     pub(super) has_majority_quorums: bool,
 }
 
 impl ServiceWait<'_> {
+    /// Keeps in `outage` the first loss of service between the faults, which a later restart could hide. It never returns.
+    pub(super) async fn watch(&self, recovery_time: Duration, outage: &mut Option<Unserved>) -> Infallible {
+        let mut suspected = None;
+        while outage.as_ref().is_none_or(Unserved::is_host_busy) {
+            sleep(SAMPLE_INTERVAL).await;
+            let cutoff_ns = self.load.pen.clock().now_ns().saturating_sub(SUSPECT_NS);
+            let mut unserved = self.unserved(cutoff_ns, &Recovery::default(), recovery_time);
+            // A crash is a finding of its own.
+            let is_faulty = self.load.events.get().is_some_and(Events::is_injecting)
+                || !self.cluster.deaths().is_ok_and(|deaths| deaths.is_empty());
+            if is_faulty || !unserved.has_refusals() {
+                suspected = None;
+                continue;
+            }
+            let Some(overload) = suspected.take() else {
+                suspected = Some(self.measure_overload());
+                continue;
+            };
+            let overload = suspected.insert(sample(overload).await);
+            if unserved.has_loss() {
+                unserved.overload = overload.as_ref().map(Overload::share).map_err(String::clone);
+                unserved
+                    .pending
+                    .retain(|it| it.is_lost(unserved.now_ns, recovery_time));
+                *outage = Some(unserved);
+            }
+        }
+        std::future::pending().await
+    }
+
     /// Waits, and returns what is still pending then. `recovery` is what the statuses of the nodes have shown.
     pub(super) async fn wait(&self, recovery: &Recovery, recovery_time: Duration) -> Unserved {
-        self.load.service.expect(self.healed_ns);
+        self.load.service.expect_failed();
         let (began, mut sampled) = (Instant::now(), Instant::now());
-        let request_wait = REQUEST_WAIT + 2 * self.op_timeout;
-        let mut overload = match self.cluster.kind.is_sandboxed {
-            true => Overload::begin(self.cluster.directory()).map_err(unmeasured),
-            false => Err(EXISTING.to_owned()),
-        };
+        let (cutoff_ns, request_wait) = (self.load.pen.clock().now_ns(), REQUEST_WAIT + 2 * self.op_timeout);
+        let mut overload = self.measure_overload();
         loop {
-            let (corrupted, pending) = self.pending();
-            let (now_ns, waited) = (self.load.pen.clock().now_ns(), began.elapsed());
-            let awaited = || pending.iter().filter(|it| !it.has_moved);
-            let is_over = if awaited().all(|it| it.failures == 0) || recovery.is_misconfigured {
+            let (unserved, waited) = (self.unserved(cutoff_ns, recovery, recovery_time), began.elapsed());
+            let is_over = if !unserved.has_refusals() || recovery.is_misconfigured {
                 let intervals = |it: &Pending| Duration::from_nanos(it.interval_ns) * REQUEST_INTERVALS;
-                awaited().all(|it| waited >= request_wait.max(intervals(it).min(recovery_time)))
+                let mut awaited = unserved.pending.iter().filter(|it| !it.has_moved);
+                awaited.all(|it| waited >= request_wait.max(intervals(it).min(recovery_time)))
             } else {
                 let is_measured = sampled - began >= 2 * SAMPLE_INTERVAL;
-                is_measured && awaited().any(|it| is_lost(it, now_ns, recovery_time))
-                    || waited >= recovery_time + request_wait
+                is_measured && unserved.has_loss() || waited >= recovery_time + request_wait
             };
             if is_over {
                 return Unserved {
-                    pending,
-                    corrupted,
-                    now_ns,
-                    recovery_time,
                     overload: overload.map(|it| it.share()),
-                    exemption: self.exemption(recovery),
+                    ..unserved
                 };
             }
             let is_throttled = &self.load.service.is_throttled;
@@ -79,15 +104,25 @@ impl ServiceWait<'_> {
         }
     }
 
-    /// What the members have not served again: those with corrupted files, which may refuse to serve, and the others.
-    fn pending(&self) -> (Vec<Pending>, Vec<Pending>) {
-        let roles: Vec<_> = (0..self.cluster.addrs().len())
-            .map(|node| self.view.is_leader(node))
-            .collect();
-        let pending = self.load.service.pending(&roles).into_iter();
-        pending
-            .filter(|it| !self.view.is_outside(it.node))
-            .partition(|it| self.cluster.is_corrupted(Node(it.node as u16 + 1)))
+    fn measure_overload(&self) -> Result<Overload, String> {
+        match self.cluster.kind.is_sandboxed {
+            true => Overload::begin(self.cluster.directory()).map_err(unmeasured),
+            false => Err(EXISTING.to_owned()),
+        }
+    }
+
+    /// What has not been served since `cutoff_ns`, without the load of the host.
+    fn unserved(&self, cutoff_ns: u64, recovery: &Recovery, recovery_time: Duration) -> Unserved {
+        let (corrupted, pending) = self.load.unserved(self.cluster, self.view, cutoff_ns);
+        Unserved {
+            pending,
+            corrupted,
+            now_ns: self.load.pen.clock().now_ns(),
+            recovery_time,
+            overload: Ok(0.0),
+            exemption: self.exemption(recovery),
+            caveat: disk_errors::restart_caveat(&self.log.state().effects),
+        }
     }
 
     fn exemption(&self, recovery: &Recovery) -> Option<String> {

@@ -46,11 +46,17 @@ pub(crate) fn idle_limits(effects: &[(String, Effects)]) -> Vec<Limit> {
 }
 
 /// A server may need a restart after a disk error, although it still acknowledges updates, for example by forwarding them.
+pub(crate) fn restart_caveat(effects: &[(String, Effects)]) -> Option<String> {
+    let nodes = list(effects.iter().flat_map(|(_, it)| &it.surviving_nodes).copied())?;
+    Some(format!(
+        "a server may need a restart after a disk error, and {nodes} kept running"
+    ))
+}
+
 pub(crate) fn qualify(findings: &mut [Finding], effects: &[(String, Effects)]) {
-    let Some(nodes) = list(effects.iter().flat_map(|(_, it)| &it.surviving_nodes).copied()) else {
+    let Some(why) = restart_caveat(effects) else {
         return;
     };
-    let why = format!("a server may need a restart after a disk error, and {nodes} kept running");
     for finding in findings.iter_mut().filter(|it| it.kind == FindingKind::Liveness) {
         finding.mark_unconfirmed(&why);
     }

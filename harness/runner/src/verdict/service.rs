@@ -1,18 +1,16 @@
-//! The rule that clients are served again after the faults, wherever they were before.
+//! The rule that clients are served again whenever no fault is active, wherever they were before.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use splitbrain_reports::assessment::{Finding, Gap, Limit, RuleOutcome};
+use splitbrain_reports::assessment::{Finding, Gap, Limit, RuleOutcome, Warning};
 
 use crate::config::test_file::Test;
-use crate::load::service::{Cause, Pending};
+use crate::load::service::{Cause, NeverServed, Operation, Pending};
 use crate::output;
 
 /// The name of its gaps and limits.
 pub(super) const NAME: &str = "service-resumed";
-/// Fewer consecutive failures may be chance.
-const FAILURES_MIN: u64 = 5;
 /// The host must have been overloaded for less than this share of the wait.
 const OVERLOAD_MAX: f64 = 0.5;
 /// How many nodes a sentence lists.
@@ -30,14 +28,8 @@ pub(crate) struct Unserved {
     pub(crate) overload: Result<f64, String>,
     /// Why the system may refuse its clients permanently.
     pub(crate) exemption: Option<String>,
-}
-
-/// Whether an operation has been refused for the whole recovery time.
-pub(crate) fn is_lost(pending: &Pending, now_ns: u64, recovery_time: Duration) -> bool {
-    let age = |ns: u64| Duration::from_nanos(ns.saturating_sub(pending.since_ns));
-    // Clients may have left the node after its first failures.
-    let is_recent = age(pending.last_failure.invoked_ns) >= recovery_time / 2;
-    pending.failures >= FAILURES_MIN && is_recent && age(now_ns) >= recovery_time
+    /// Why the system may not be responsible.
+    pub(crate) caveat: Option<String>,
 }
 
 /// The node that failed to serve, as far as that is known.
@@ -49,6 +41,12 @@ impl Unserved {
     /// Whether only the load of the host prevents a finding.
     pub(crate) fn is_host_busy(&self) -> bool {
         self.has_refusals() && self.overload.as_ref().is_ok_and(|share| *share >= OVERLOAD_MAX)
+    }
+
+    /// Whether an operation has been refused for the whole recovery time.
+    pub(crate) fn has_loss(&self) -> bool {
+        self.refused()
+            .any(|it| it.is_lost(self.now_ns, self.recovery_time))
     }
 
     pub(crate) fn has_refusals(&self) -> bool {
@@ -65,9 +63,20 @@ impl Unserved {
         groups.sort_by_key(|pending| {
             !pending
                 .iter()
-                .any(|it| is_lost(it, self.now_ns, self.recovery_time))
+                .any(|it| it.is_lost(self.now_ns, self.recovery_time))
         });
         let sentence = |pending: &Vec<&Pending>| {
+            let lost = pending
+                .iter()
+                .copied()
+                .filter(|it| it.is_lost(self.now_ns, self.recovery_time));
+            let lost = Vec::from_iter(lost);
+            // Other keys may have begun to fail only recently.
+            let pending = if lost.iter().any(|it| it.key.is_some()) {
+                &lost
+            } else {
+                pending
+            };
             let since_ns = pending.iter().map(|it| it.since_ns).max().unwrap_or(0);
             let commonest = pending
                 .iter()
@@ -106,7 +115,7 @@ impl Unserved {
         };
         let mut lost = self
             .refused()
-            .filter(|it| is_lost(it, self.now_ns, self.recovery_time));
+            .filter(|it| it.is_lost(self.now_ns, self.recovery_time));
         match (lost.clone().min_by_key(|it| it.node), &self.exemption) {
             _ if sentences.is_empty() => RuleOutcome::Held,
             (_, Some(exemption)) => gap(exemption, see_node_logs(test)),
@@ -121,8 +130,8 @@ impl Unserved {
                 (finding.operation, finding.evidence) = (Some(first.operation.name.to_owned()), others);
                 finding.last_served_ns = first.last_served_ns;
                 finding.message = Some(message(test, &first.last_failure.error));
-                if let Err(unknown) = &self.overload {
-                    finding.mark_unconfirmed(unknown);
+                if let Some(caveat) = self.overload.as_ref().err().or(self.caveat.as_ref()) {
+                    finding.mark_unconfirmed(caveat);
                 }
                 if lost.clone().all(|it| it.last_failure.cause == Cause::Conflict) {
                     finding
@@ -176,6 +185,31 @@ impl Unserved {
     }
 }
 
+/// Names the nodes that never served an operation: with a warning if a peer did in the same role, or else with a limit.
+pub(crate) fn never_served(test: &Test, never: &[NeverServed]) -> (Vec<Warning>, Vec<Limit>) {
+    let (nodes, mut warnings, mut limits) = (test.all_nodes(), Vec::new(), Vec::new());
+    for of_node in never.chunk_by(|a, b| a.node == b.node) {
+        let (first, names) = (
+            &of_node[0],
+            list(of_node.iter().map(|it| name(test, it.operation))),
+        );
+        let role = if first.has_same_role {
+            " in the same role"
+        } else {
+            ""
+        };
+        let detail = format!(
+            "{} never served {names}, although {} did{role}; its last error was `{}`",
+            nodes[first.node], nodes[first.peer], first.error
+        );
+        match first.has_same_role {
+            true => warnings.push(Warning::new("never-served", detail)),
+            false => limits.push(Limit::of_run("never-served", detail, None)),
+        }
+    }
+    (warnings, limits)
+}
+
 /// Where to find the logs of the nodes. A run does not store those of an existing cluster.
 pub(super) fn see_node_logs(test: &Test) -> &'static str {
     match test.is_external() {
@@ -205,11 +239,21 @@ fn group_by<'a>(
 
 /// The operations as a list with `or`.
 fn operations(test: &Test, pending: &[&Pending]) -> String {
-    let name = |it: &&Pending| match it.operation.read_mode.filter(|_| test.read_modes.len() > 1) {
-        Some(mode) => format!("{} ({})", it.operation.name, test.read_modes[mode].name),
-        None => it.operation.name.to_owned(),
-    };
-    let mut names: Vec<String> = pending.iter().map(name).collect();
+    list(pending.iter().map(|it| match it.key {
+        Some(key) => format!("{} of key {key}", name(test, it.operation)),
+        None => name(test, it.operation),
+    }))
+}
+
+fn name(test: &Test, operation: Operation) -> String {
+    match operation.read_mode.filter(|_| test.read_modes.len() > 1) {
+        Some(mode) => format!("{} ({})", operation.name, test.read_modes[mode].name),
+        None => operation.name.to_owned(),
+    }
+}
+
+fn list(names: impl Iterator<Item = String>) -> String {
+    let mut names = Vec::from_iter(names);
     names.sort();
     names.dedup();
     let last = names.pop().unwrap_or_default();
@@ -225,7 +269,7 @@ mod tests {
     use crate::check::invariants::SERVICE;
     use crate::config::configure;
     use crate::config::options::TestOptions;
-    use crate::load::service::{Failure, Operation};
+    use crate::load::service::Failure;
     use crate::verdict::findings;
 
     fn test() -> Test {
@@ -249,6 +293,7 @@ mod tests {
                 name: "write",
                 read_mode: None,
             },
+            key: None,
             since_ns: 2_000_000_000,
             failures: 40,
             last_served_ns: Some(1_000_000_000),
@@ -270,6 +315,7 @@ mod tests {
             recovery_time: Duration::from_secs(30),
             overload: Ok(0.1),
             exemption: None,
+            caveat: None,
         };
         change(&mut unserved);
         unserved

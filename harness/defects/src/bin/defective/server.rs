@@ -21,6 +21,8 @@ const STALE_UPDATES: u64 = 40;
 /// An unreliable server executes one in this many requests without responding, and takes `DELAY` for each.
 const TIMEOUT_ONE_IN: u64 = 37;
 const DELAY: Duration = Duration::from_millis(2);
+/// `publishes-late` shows its updates after this time, which exceeds the load and the least wait for convergence.
+const PUBLICATION_DELAY: Duration = Duration::from_secs(16);
 const REQUESTS_UNTIL_CRASH: u64 = 200;
 
 pub(crate) struct Server {
@@ -58,6 +60,9 @@ impl Server {
             }
         }
         fs::create_dir_all(data)?;
+        if defect == "read-only-once" && has_restarted {
+            defect = File::create_new(data.join("marker")).map_or("correct", |_| "becomes-read-only");
+        }
         let journal = File::options().create(true).append(true).open(&path)?;
         let mut store = Store::default();
         for line in fs::read_to_string(&path)?.lines() {
@@ -100,6 +105,18 @@ impl Server {
         let mut response = match (self.defect.as_str(), is_update(request)) {
             ("never-serves-again", _) | ("becomes-read-only", true) if self.has_restarted => {
                 json!({"type": "error", "code": 11, "text": "the store is frozen"})
+            }
+            ("freezes-odd-keys", true)
+                if self.has_restarted && request["key"].as_u64().is_some_and(|key| key % 2 == 1) =>
+            {
+                json!({"type": "error", "code": 11, "text": "the shard is frozen"})
+            }
+            ("publishes-late", false)
+                if self
+                    .first_update
+                    .is_some_and(|at| at.elapsed() < PUBLICATION_DELAY) =>
+            {
+                Store::default().apply(request)
             }
             ("hangs", _) if !is_healthy => return Ok(None),
             ("drops-writes", true) if !is_healthy => self.store.clone().apply(request),

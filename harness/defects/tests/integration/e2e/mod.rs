@@ -5,5 +5,6 @@ mod corruption;
 mod findings;
 mod maelstrom;
 mod membership;
+mod service;
 mod suite;
 mod workloads;

@@ -12,6 +12,7 @@ const MS: u64 = 1_000_000;
 /// A cluster of three nodes that needs fixed times to fail over, and to serve again after healing.
 struct Mock {
     now_ms: Cell<u64>,
+    healed_ms: Cell<u64>,
     failover_ms: Option<u64>,
     recovery_ms: Option<u64>,
 }
@@ -36,11 +37,12 @@ impl Observer for Mock {
         if has_diverged { self.now_ms.get() } else { 0 }
     }
 
-    fn serving_nodes(&self, since_ns: u64) -> usize {
-        let has_recovered = self
-            .recovery_ms
-            .is_some_and(|ms| since_ns + ms * MS <= self.now_ns());
-        if since_ns == 0 || has_recovered { 3 } else { 0 }
+    fn serving(&self, _cutoff_ns: u64) -> Serving {
+        let has_recovered = |ms| self.healed_ms.get() + ms <= self.now_ms.get();
+        match self.healed_ms.get() == 0 || self.recovery_ms.is_some_and(has_recovered) {
+            true => Serving::All,
+            false => Serving::Refused,
+        }
     }
 }
 
@@ -52,6 +54,7 @@ fn conduct(options: &str, failover_ms: Option<u64>, recovery_ms: Option<u64>) ->
     let mut pacer = Pacer::new(test.clone(), TimeScale::of(&test).unwrap(), 0, Duration::ZERO);
     let cluster = Mock {
         now_ms: Cell::new(0),
+        healed_ms: Cell::new(0),
         failover_ms,
         recovery_ms,
     };
@@ -86,7 +89,7 @@ fn conduct(options: &str, failover_ms: Option<u64>, recovery_ms: Option<u64>) ->
             });
         } else {
             active.retain(|held| held.event.id != fault.id);
-            pacer.healed(cluster.now_ns());
+            cluster.healed_ms.set(cluster.now_ms.get());
         }
     }
     let (adapted, notes) = pacer.finish();
@@ -137,9 +140,11 @@ fn the_cluster_serves_between_episodes() {
 }
 
 #[test]
-fn a_cluster_that_never_recovers_is_awaited_twice() {
+fn no_fault_restarts_a_cluster_that_has_not_recovered() {
+    let (planned, slow, _) = conduct("partition,kill,pause", Some(300), Some(100_000));
+    assert_eq!(slow.schedule.events.len(), planned.schedule.events.len());
     let (_, adapted, _) = conduct("partition,kill,pause", Some(300), None);
-    assert_eq!(gaps_ms(&adapted).iter().filter(|gap| **gap > 1_000).count(), 2);
+    assert!(gaps_ms(&adapted).is_empty() && adapted.has_omitted_faults);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 use super::*;
 
 const SECOND: u64 = 1_000_000_000;
+const NOW: u64 = 1_000 * SECOND;
 const LEADER: Option<bool> = Some(true);
 const FOLLOWER: Option<bool> = Some(false);
 
@@ -14,6 +15,7 @@ fn send(service: &Service, seconds: std::ops::Range<u64>, nodes: [(Option<bool>,
                     name: "write",
                     read_mode: None,
                 },
+                key: None,
                 invoked_ns: second * SECOND,
                 is_leader,
                 error: (!serves).then_some(("refused", Cause::Rejection)),
@@ -29,7 +31,7 @@ fn unserved(before: [(Option<bool>, bool); 3], after: [(Option<bool>, bool); 3])
     send(&service, 0..5, before);
     service.expect(10 * SECOND);
     send(&service, 10..15, after);
-    let pending = service.pending(&after.map(|(role, _)| role));
+    let pending = service.pending(&after.map(|(role, _)| role), NOW);
     pending
         .iter()
         .filter(|it| !it.has_moved)
@@ -106,7 +108,7 @@ fn a_write_that_precedes_the_news_of_an_election_does_not_show_that_followers_se
         10..15,
         [(LEADER, true), (FOLLOWER, false), (FOLLOWER, false)],
     );
-    assert_eq!(service.pending(&[LEADER, FOLLOWER, FOLLOWER]), []);
+    assert_eq!(service.pending(&[LEADER, FOLLOWER, FOLLOWER], NOW), []);
 }
 
 #[test]
@@ -114,14 +116,14 @@ fn without_faults_an_operation_is_pending_if_its_last_request_failed() {
     let service = Service::new(3);
     send(&service, 0..2, [(None, true); 3]);
     send(&service, 2..4, [(None, true), (None, false), (None, true)]);
-    service.expect(0);
-    let pending = service.pending(&[None; 3]);
+    service.expect_failed();
+    let pending = service.pending(&[None; 3], NOW);
     assert_eq!(
         (pending.len(), pending[0].node, pending[0].since_ns),
         (1, 1, SECOND)
     );
     send(&service, 4..5, [(None, true); 3]);
-    assert_eq!(service.pending(&[None; 3]), []);
+    assert_eq!(service.pending(&[None; 3], NOW), []);
 }
 
 #[test]
@@ -139,9 +141,9 @@ fn refusals_of_a_cluster_that_is_starting_make_no_node_a_successor() {
     send(&service, 0..4, [(None, false); 3]);
     send(&service, 4..6, [(None, true); 3]);
     send(&service, 6..9, [(None, false), (None, false), (None, true)]);
-    service.expect(0);
+    service.expect_failed();
     let moved: Vec<_> = service
-        .pending(&[None; 3])
+        .pending(&[None; 3], NOW)
         .iter()
         .map(|it| it.has_moved)
         .collect();
@@ -160,6 +162,7 @@ fn a_hidden_role_may_move_without_a_fault_and_with_its_rare_operations() {
             node,
             receiver: None,
             operation,
+            key: None,
             invoked_ns: second * SECOND,
             is_leader: None,
             error,
@@ -170,9 +173,9 @@ fn a_hidden_role_may_move_without_a_fault_and_with_its_rare_operations() {
     send(&service, 5..9, [(None, false), (None, true), (None, false)]);
     cas(0, 9, Some(("refused", Cause::Rejection)));
     cas(1, 9, None);
-    service.expect(0);
+    service.expect_failed();
     let moved: Vec<_> = service
-        .pending(&[None; 3])
+        .pending(&[None; 3], NOW)
         .iter()
         .map(|it| it.has_moved)
         .collect();
@@ -192,8 +195,8 @@ fn the_time_in_another_role_does_not_count() {
         300..302,
         [(FOLLOWER, false), (LEADER, false), (FOLLOWER, false)],
     );
-    service.expect(0);
-    let pending = service.pending(&[FOLLOWER, LEADER, FOLLOWER]);
+    service.expect_failed();
+    let pending = service.pending(&[FOLLOWER, LEADER, FOLLOWER], NOW);
     assert_eq!(
         (pending.len(), pending[0].since_ns, pending[0].interval_ns),
         (1, 300 * SECOND, SECOND)
@@ -214,6 +217,7 @@ fn an_error_that_the_serving_nodes_also_return_may_be_a_result() {
             node: 1,
             receiver: None,
             operation,
+            key: None,
             invoked_ns: 2 * SECOND,
             is_leader: None,
             error: None,
@@ -224,7 +228,7 @@ fn an_error_that_the_serving_nodes_also_return_may_be_a_result() {
             [(None, !others_fail), (None, false), (None, !others_fail)],
         );
         send(&service, 3..4, [(None, true), (None, false), (None, true)]);
-        service.pending(&[None; 3])[0].may_be_result
+        service.pending(&[None; 3], NOW)[0].may_be_result
     };
     assert_eq!([true, false].map(may_be_result), [true, false]);
 }
@@ -241,6 +245,108 @@ fn only_a_late_response_to_a_request_after_the_faults_is_kept() {
     };
     service.record_late(0, write, 9 * SECOND, "partitioned".to_owned());
     service.record_late(1, write, 11 * SECOND, "frozen".to_owned());
-    let responses = service.pending(&[None; 3]).into_iter().map(|it| it.late_response);
+    let responses = service
+        .pending(&[None; 3], NOW)
+        .into_iter()
+        .map(|it| it.late_response);
     assert_eq!(Vec::from_iter(responses), [None, Some("frozen".to_owned()), None]);
+}
+
+const WRITE: Operation = Operation {
+    name: "write",
+    read_mode: None,
+};
+
+#[test]
+fn an_outage_between_the_faults_counts_from_the_healing() {
+    let (service, recovery_time) = (Service::new(3), Duration::from_secs(15));
+    let wedged = [(None, true), (None, false), (None, true)];
+    let lost = |second| {
+        let pending = service.pending(&[None; 3], NOW).into_iter();
+        Vec::from_iter(
+            pending
+                .filter(|it| it.is_lost(second * SECOND, recovery_time))
+                .map(|it| it.node),
+        )
+    };
+    send(&service, 0..2, [(None, true); 3]);
+    service.suspend();
+    send(&service, 2..30, wedged);
+    assert_eq!(lost(30), [0; 0]);
+    service.expect(30 * SECOND);
+    send(&service, 30..44, wedged);
+    assert_eq!((lost(44), lost(45)), (vec![], vec![1]));
+}
+
+#[test]
+fn a_hidden_role_may_move_back() {
+    let (service, first) = (Service::new(3), [(None, true), (None, false), (None, false)]);
+    send(&service, 0..5, first);
+    send(&service, 5..15, [(None, false), (None, true), (None, false)]);
+    send(&service, 15..25, first);
+    let pending = service.pending(&[None; 3], NOW);
+    assert!(pending.len() == 1 && pending[0].has_moved);
+}
+
+/// Writes keys 0 and 1 at two nodes, before and after a fault. Returns the nodes and keys that must be served again.
+fn lost_keys(before: [[bool; 2]; 2], after: [[bool; 2]; 2]) -> Vec<(usize, Option<u64>)> {
+    let service = Service::new(2);
+    for second in 0..20 {
+        if second == 10 {
+            service.expect(second * SECOND);
+        }
+        for (node, key) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
+            let serves = if second < 10 { before } else { after }[node][key];
+            service.record(&Attempt {
+                node,
+                receiver: Some(node),
+                operation: WRITE,
+                key: Some(key as u64),
+                invoked_ns: second * SECOND,
+                is_leader: None,
+                error: (!serves).then_some(("read-only", Cause::Rejection)),
+            });
+        }
+    }
+    let pending = service
+        .pending(&[None; 2], NOW)
+        .into_iter()
+        .filter(|it| !it.has_moved);
+    let check_retry = |it: &Pending| assert_eq!(service.key_to_retry(it.node, WRITE, NOW), it.key);
+    pending.inspect(check_retry).map(|it| (it.node, it.key)).collect()
+}
+
+#[test]
+fn every_key_must_be_served_again_unless_its_shard_has_moved() {
+    let (all, shards) = ([[true; 2]; 2], [[true, false], [false, true]]);
+    assert_eq!(lost_keys(all, all), []);
+    assert_eq!(lost_keys(all, [[true, true], [true, false]]), [(1, Some(1))]);
+    assert_eq!(lost_keys(shards, shards), []);
+    assert_eq!(lost_keys(shards, [[false, true], [true, false]]), []);
+}
+
+#[test]
+fn a_node_that_never_serves_is_a_standby_unless_its_peers_serve_in_that_role() {
+    let observe = |nodes: [(Option<bool>, bool); 3]| {
+        let service = Service::new(3);
+        send(&service, 0..9, nodes);
+        let never = service.never_served(3).into_iter().filter(|it| it.node == 2);
+        (
+            Vec::from_iter(never.map(|it| it.has_same_role)),
+            service.is_standby(2, nodes[2].0),
+        )
+    };
+    assert_eq!(
+        observe([(LEADER, true), (FOLLOWER, true), (FOLLOWER, false)]),
+        (vec![true], false)
+    );
+    assert_eq!(
+        observe([(LEADER, true), (FOLLOWER, false), (FOLLOWER, false)]),
+        (vec![], true)
+    );
+    assert_eq!(
+        observe([(None, true), (None, false), (None, false)]),
+        (vec![false], true)
+    );
+    assert_eq!(observe([(None, true); 3]), (vec![], false));
 }

@@ -120,10 +120,9 @@ impl Observed<'_> {
         let (problems, advice) = match self.test.has_omitted_faults {
             true => (
                 vec![
-                    "the later faults were omitted, because the replicas did not converge after one"
-                        .to_owned(),
+                    "the later faults were omitted, because the cluster did not recover from one".to_owned(),
                 ],
-                "if they converge slowly, give that time as --failover-time",
+                "if it recovers slowly, raise `recovery-time` and --failover-time",
             ),
             false => (
                 Vec::from_iter(omitted.map(|kind| format!("no {kind} fault was injected"))),

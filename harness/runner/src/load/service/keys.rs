@@ -1,0 +1,113 @@
+//! The keys for which a node serves an operation. A node that still serves other keys can have lost some of them.
+
+use std::collections::HashMap;
+
+use super::{Cause, Failure};
+
+/// The record of served keys starts again at this size. The keys that are in use soon return to it.
+const SERVED_MAX: usize = 8_192;
+/// So many refused keys are followed at once.
+const REFUSED_MAX: usize = 4;
+/// After so many refusals of new keys, a key that the node has served is requested again.
+const NEW_REFUSALS_MIN: u32 = 3;
+/// The interval between the retries of a refused key, which leaves most requests to the workload.
+const RETRY_NS: u64 = 500_000_000;
+
+/// A key whose last requests failed, although the node had served it.
+#[derive(Debug)]
+pub(super) struct Refused {
+    pub(super) key: u64,
+    /// When the first of these requests was invoked.
+    pub(super) since_ns: u64,
+    pub(super) failures: u64,
+    pub(super) last_failure: Failure,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Keys {
+    /// When the last request that was served for each key was invoked.
+    served: HashMap<u64, u64>,
+    /// The oldest first.
+    refused: Vec<Refused>,
+    /// The refusals of keys that it has never served, since the last retry.
+    new_refusals: u32,
+    retried_ns: u64,
+    /// Whether it rejected some keys before the first fault, as a node does that has only its own shard.
+    pub(super) is_shard: bool,
+}
+
+impl Keys {
+    pub(super) fn served(&mut self, key: u64, invoked_ns: u64) {
+        if self.served.len() == SERVED_MAX {
+            self.served.clear();
+        }
+        self.served.insert(key, invoked_ns);
+        if self.refused.first().is_some_and(|it| it.key == key) {
+            self.retried_ns = 0;
+        }
+        self.refused.retain(|it| it.key != key);
+    }
+
+    pub(super) fn refused(&mut self, key: u64, failure: &Failure, precedes_faults: bool) {
+        if let Some(refused) = self.refused.iter_mut().find(|it| it.key == key) {
+            (refused.failures, refused.last_failure) = (refused.failures + 1, failure.clone());
+        } else if !self.served.contains_key(&key) {
+            self.is_shard |= precedes_faults && failure.cause == Cause::Rejection;
+            self.new_refusals = self.new_refusals.saturating_add(u32::from(!precedes_faults));
+        } else if self.refused.len() < REFUSED_MAX {
+            self.refused.push(Refused {
+                key,
+                since_ns: failure.invoked_ns,
+                failures: 1,
+                last_failure: failure.clone(),
+            });
+        }
+    }
+
+    pub(super) fn forget_refusals(&mut self) {
+        self.refused.clear();
+    }
+
+    pub(super) fn refusals(&self) -> impl Iterator<Item = &Refused> {
+        self.refused.iter()
+    }
+
+    pub(super) fn last_served_ns(&self, key: u64) -> Option<u64> {
+        self.served.get(&key).copied()
+    }
+
+    /// The key to request now, if any, because the workload may never do so again: the oldest refused one, or else the least
+    /// recently served one if new keys are refused.
+    pub(super) fn next_retry(&mut self, now_ns: u64) -> Option<u64> {
+        let key = match self.refused.first() {
+            _ if now_ns < self.retried_ns + RETRY_NS => return None,
+            Some(oldest) => oldest.key,
+            None if self.is_shard || self.new_refusals < NEW_REFUSALS_MIN => return None,
+            None => *self.served.iter().min_by_key(|(key, ns)| (**ns, **key))?.0,
+        };
+        (self.retried_ns, self.new_refusals) = (now_ns, 0);
+        Some(key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_of_new_keys_cause_a_retry_of_a_served_one() {
+        let mut keys = Keys::default();
+        keys.served(7, 1);
+        keys.served(3, 2);
+        for key in 10..13 {
+            assert_eq!(keys.next_retry(RETRY_NS), None);
+            keys.refused(key, &Failure::default(), false);
+        }
+        assert_eq!((keys.refusals().count(), keys.next_retry(RETRY_NS)), (0, Some(7)));
+        keys.refused(7, &Failure::default(), false);
+        assert_eq!(
+            [RETRY_NS + 1, 2 * RETRY_NS].map(|ns| keys.next_retry(ns)),
+            [None, Some(7)]
+        );
+    }
+}
