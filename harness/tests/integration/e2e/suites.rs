@@ -344,7 +344,7 @@ fn a_process_with_a_restart_policy_must_recover() {
             "run system.toml --schedule faults.toml --time-limit 1s",
             code,
         );
-        assert_contains(&output, &["was restarted after exit status: 2"]);
+        assert_contains(&output, &["warning: n1: sh exited with status 2"]);
         assert_eq!(output.contains("did not stay up"), code == 3, "{output}");
     }
 }
