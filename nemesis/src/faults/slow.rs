@@ -128,6 +128,7 @@ impl Fault for Slow {
             return Ok(evidence);
         }
         let mut seen: BTreeMap<Node, (Carried, Carried)> = BTreeMap::new();
+        let mut waited = BTreeMap::new();
         for _ in 0..ATTEMPTS {
             let (mut round, sending) = burst(arena, TIMES)?;
             let enough = |round: &ProbeRound<'_>| {
@@ -147,16 +148,18 @@ impl Fault for Slow {
                     *known = (carried, control);
                 }
             }
-            if seen
-                .values()
-                .all(|(node, control)| node.is_slow() && control.is_fast())
+            // A busy host can send a burst so slowly that it never fills a bucket.
+            waited = waits(arena)?;
+            if waited.values().all(|count| *count > 0)
+                && seen
+                    .values()
+                    .all(|(node, control)| node.is_slow() && control.is_fast())
             {
                 break;
             }
         }
-        let waits = waits(arena)?;
         for (node, (carried, control)) in seen {
-            weigh(node, carried, control, waits[&node], &mut evidence);
+            weigh(node, carried, control, waited[&node], &mut evidence);
         }
         if self.leaderless {
             let sentence = instead_of_leader(&self.struck, "given slow links");
