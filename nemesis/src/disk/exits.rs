@@ -21,6 +21,11 @@ impl Disk {
         }
     }
 
+    /// Moves that position past the output of a process that has exited.
+    pub(crate) fn advance_log_mark(&self, mark: &LogMark) {
+        self.state().logs.iter_mut().for_each(|it| it.clone_from(mark));
+    }
+
     /// Stops rejecting requests, but keeps excusing an exit.
     pub(crate) fn accept_with_grace_period(&self) -> GracePeriod {
         let mut state = self.state();

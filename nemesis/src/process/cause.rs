@@ -62,7 +62,11 @@ mod tests {
     #[test]
     fn an_exit_may_name_a_disk_error_in_any_language_and_with_any_status() {
         let python = "Traceback (most recent call last):\n  File \"a.py\", line 1, in f";
-        let chained = |link: &str| format!("{python}\nOSError: No space left\n{link}\n{python}\nFatal: stop");
+        let chained = |last: &str| {
+            format!(
+                "{python}\nOSError: No space left\nDuring handling of the above exception:\n{python}\n{last}"
+            )
+        };
         check(
             Cause::DiskError,
             &[
@@ -79,16 +83,8 @@ mod tests {
                     "no space left\nException in thread \"main\" java.lang.NullPointerException",
                     false,
                 ),
-                (
-                    1,
-                    &chained("The above exception was the direct cause of the following exception:"),
-                    true,
-                ),
-                (
-                    1,
-                    &chained("During handling of the above exception, another exception occurred:"),
-                    false,
-                ),
+                (1, &chained("Fatal: cannot persist"), true),
+                (1, &chained("AttributeError: no path"), false),
                 (1, "Error: EIO: write\n  code: 'EIO'\n}\nNode.js v22.1.0", true),
                 (
                     1,
@@ -121,6 +117,11 @@ mod tests {
                     true,
                 ),
                 (134, "no space left\nAssertion `next' failed.", false),
+                (
+                    101,
+                    "panicked at a.rs:1:\nno space left\npanicked at b.rs:2:\nPoisonError",
+                    true,
+                ),
                 (139, "no space left", false),
             ],
         );

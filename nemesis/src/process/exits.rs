@@ -10,7 +10,7 @@ use regex_lite::Regex;
 
 use super::message::Message;
 use super::output::Position;
-use super::{Cause, Death, NodeProcess, reason_for_exit};
+use super::{Cause, Death, NodeProcess, is_program_error, reason_for_exit};
 
 /// How many different exits of a node are kept. Further ones are counted with the last one of their class.
 const DISTINCT_MAX: usize = 8;
@@ -110,7 +110,12 @@ impl Exits {
     /// Whether a pattern matches a line of the message, or the description of the status.
     pub(super) fn declares(&self, death: &Death) -> bool {
         let (message, ending) = (death.message(&death.last_lines), death.ending());
-        let mut lines = message.lines.into_iter().chain([ending.as_str()]);
+        // A server may log a declared condition, and then crash while it handles it.
+        let lines = message
+            .lines
+            .into_iter()
+            .filter(|_| !is_program_error(death.status));
+        let mut lines = lines.chain([ending.as_str()]);
         lines.any(|line| self.declared.iter().any(|pattern| pattern.is_match(line)))
     }
 
@@ -206,7 +211,7 @@ mod tests {
         };
         assert!(exits.declares(&death(1, "lost the quorum\nbye")));
         assert!(exits.declares(&death(2, "panic: lost the quorum")));
-        assert!(exits.declares(&death(9, "")));
+        assert!(exits.declares(&death(9, "")) && !exits.declares(&death(139, "lost the quorum")));
         assert!(!exits.declares(&death(2, "lost the quorum\npanic: nil map")));
     }
 

@@ -173,7 +173,10 @@ impl NodeProcess {
         let mark = LogMark::new(self.all_logs(), self.disk.as_ref());
         let previous = std::mem::replace(&mut self.logs_at_last_denial, mark.clone());
         // The previous fault may still cause an exit.
-        let is_recent = self.memory_restored.is_some_and(|at| at.elapsed() < LATE_EXIT);
+        let is_recent = self
+            .memory_restored
+            .take()
+            .is_some_and(|at| at.elapsed() < LATE_EXIT);
         self.logs_at_denial = if is_recent { previous } else { mark };
         self.exempt_programs = ExemptPrograms::default();
         if let Some(others) = &mut self.descendants {

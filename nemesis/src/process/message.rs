@@ -23,6 +23,8 @@ const REPORT_PHRASES: [&str; 5] = [
 /// The reports of invalid memory accesses, by Go, the JVM and glibc. No injected error explains one.
 const DEFECT_PREFIXES: &str = "panic: runtime error|[signal SIGSEGV|SIGSEGV: |#  SIGSEGV|#  SIGILL|#  SIGFPE|malloc(): |\
     realloc(): |free(): |munmap_chunk(): |double free|corrupted size vs|corrupted double-linked|*** stack smashing";
+/// The exceptions of Python that correspond to the runtime errors of Go. A traceback also quotes the error that was being handled.
+const PYTHON_DEFECTS: &str = "AttributeError|TypeError|NameError|UnboundLocalError|IndexError|KeyError";
 
 /// Why a process exited, according to its output.
 #[derive(Debug)]
@@ -30,16 +32,20 @@ pub(crate) struct Message<'a> {
     pub(crate) lines: Vec<&'a str>,
     /// Whether the runtime or the kernel ended the process, and not its own code.
     pub(crate) is_crash_report: bool,
-    /// Whether the report shows an invalid instruction or memory access.
+    /// Whether the report shows an invalid instruction, memory access or reference.
     pub(crate) is_defect: bool,
 }
 
 impl<'a> Message<'a> {
     /// The message among the `last_lines` of a process and its `recent` lines, which may include other logs.
     pub(crate) fn of(status: ExitStatus, last_lines: &'a [String], recent: &'a [String]) -> Self {
-        let report = crash_report(last_lines).or_else(|| crash_report(recent));
-        let is_defect =
-            is_program_error(status) || report.is_some_and(|it| it.iter().any(|it| is_defect(it)));
+        let report = crash_report(last_lines);
+        let exception = report
+            .and_then(<[String]>::last)
+            .and_then(|line| line.split(':').next());
+        let is_defect = is_program_error(status)
+            || last_lines.iter().chain(recent).any(|line| is_defect(line))
+            || PYTHON_DEFECTS.split('|').any(|it| Some(it) == exception);
         // The loggers of Go write the details of a panic on an earlier line, which repeats its text.
         let panic = report.and_then(|report| report[0].strip_prefix("panic: "));
         let panic = panic.map(|text| text.trim_end_matches(" [recovered]"));
@@ -72,14 +78,14 @@ fn is_defect(line: &str) -> bool {
     DEFECT_PREFIXES.split('|').any(|it| line.starts_with(it)) && !line.ends_with("Cannot allocate memory")
 }
 
-/// The lines from the start of the last crash report.
+/// The lines from the start of the first crash report, because one failure can bring down several threads.
 pub(super) fn crash_report(lines: &[String]) -> Option<&[String]> {
     let starts_report = |line: &String| {
         REPORT_PREFIXES.iter().any(|it| line.starts_with(it))
             || REPORT_PHRASES.iter().any(|it| line.contains(it))
-            || is_defect(line) && !line.starts_with('[')
+            || is_defect(line)
     };
-    let start = final_exception(lines).or_else(|| lines.iter().rposition(starts_report))?;
+    let start = final_exception(lines).or_else(|| lines.iter().position(starts_report))?;
     Some(&lines[start..])
 }
 
@@ -89,15 +95,14 @@ fn final_exception(lines: &[String]) -> Option<usize> {
     if last.starts_with("Node.js v") {
         return earlier.iter().rposition(|line| !line.starts_with([' ', '}']));
     }
-    let frames = earlier.iter().rev().take_while(|line| line.starts_with("  "));
-    let outermost = frames.last().filter(|line| line.starts_with("  File \""))?;
-    let heading = earlier
+    let is_frame = |line: &String| line.starts_with("  File \"");
+    let mut indented = earlier.iter().rev().take_while(|line| line.starts_with("  "));
+    // The first traceback belongs to the exception from which the last one was raised.
+    let first = earlier.iter().position(is_frame);
+    let last = earlier
         .iter()
-        .rposition(|line| line == outermost)?
-        .saturating_sub(1);
-    // An exception that was raised from another one includes it.
-    Some(match heading.checked_sub(2) {
-        Some(cause) if lines[cause + 1].contains("was the direct cause") => cause,
-        _ => heading,
-    })
+        .rposition(is_frame)
+        .filter(|_| indented.any(is_frame))?;
+    let is_chained = earlier.iter().any(|line| line.contains("above exception"));
+    first.filter(|_| is_chained).or(Some(last))
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use super::LogFiles;
 use super::log_tail::{read_tail, select_tail};
@@ -16,6 +16,9 @@ const SAMPLES_MAX: usize = 256;
 /// A runtime flushes stdout after its crash report, and other processes of the node may log until they are killed.
 const FLUSH_TIME: Duration = Duration::from_secs(1);
 
+/// A process that logs for longer than this after a crash report has survived it, as it can if only a thread fails.
+const REPORT_TIME: Duration = Duration::from_secs(2);
+
 /// The sizes of stdout and stderr, in bytes.
 pub(super) type Position = [u64; 2];
 
@@ -24,7 +27,8 @@ pub(super) type Position = [u64; 2];
 pub(super) struct Output {
     /// Where the output of the current incarnation begins.
     start: Position,
-    samples: VecDeque<Position>,
+    /// The sizes after each change, and its time.
+    samples: VecDeque<(Position, SystemTime)>,
 }
 
 fn files(logs: &LogFiles) -> [&Path; 2] {
@@ -35,6 +39,10 @@ fn end(logs: &LogFiles) -> Position {
     files(logs).map(|path| fs::metadata(path).map_or(0, |metadata| metadata.len()))
 }
 
+fn modified(logs: &LogFiles) -> [Option<SystemTime>; 2] {
+    files(logs).map(|path| fs::metadata(path).and_then(|it| it.modified()).ok())
+}
+
 impl Output {
     pub(super) fn restart(&mut self, logs: &LogFiles) {
         self.start = end(logs);
@@ -42,11 +50,12 @@ impl Output {
 
     pub(super) fn sample(&mut self, logs: &LogFiles) {
         let end = end(logs);
-        if self.samples.back() != Some(&end) {
+        if self.samples.back().map(|it| it.0) != Some(end) {
             if self.samples.len() == SAMPLES_MAX {
                 self.samples.pop_front();
             }
-            self.samples.push_back(end);
+            let [stdout, stderr] = modified(logs);
+            self.samples.extend(stdout.max(stderr).map(|at| (end, at)));
         }
     }
 
@@ -61,7 +70,7 @@ impl Output {
             let (mut offset, text) = read_tail(files(logs)[stream], from[stream]..to[stream]);
             let lines = text.split_inclusive(|byte| *byte == b'\n').map(|line| {
                 offset += line.len() as u64;
-                let sample = self.samples.partition_point(|end| end[stream] < offset);
+                let sample = self.samples.partition_point(|(end, _)| end[stream] < offset);
                 (sample, String::from_utf8_lossy(line).trim_end().to_owned())
             });
             lines.collect::<Vec<_>>()
@@ -69,8 +78,7 @@ impl Output {
         let select =
             |lines: &[(usize, String)]| select_tail(lines.iter().map(|it| it.1.as_str()), TAIL_LINES);
         let delay = crash_report(&select(&stderr)).map_or(Duration::ZERO, |_| FLUSH_TIME);
-        let [stdout_at, stderr_at] =
-            files(logs).map(|path| fs::metadata(path).and_then(|it| it.modified()).ok());
+        let [stdout_at, stderr_at] = modified(logs);
         let mut lines = match stderr
             .last()
             .filter(|_| stderr_at.map(|at| at + delay) >= stdout_at)
@@ -82,14 +90,21 @@ impl Output {
             None => [stderr, stdout].concat(),
         };
         lines.sort_by_key(|(sample, _)| *sample);
-        select(&lines)
+        let is_old = |sample: usize| {
+            let written = self.samples.get(sample).map(|(_, at)| *at + REPORT_TIME);
+            written.is_some() && written < stdout_at.max(stderr_at)
+        };
+        let (old, recent) = lines.split_at(lines.partition_point(|(sample, _)| is_old(*sample)));
+        match crash_report(&select(old)) {
+            Some(_) => select(recent),
+            None => select(&lines),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;
-    use std::time::SystemTime;
 
     use super::*;
 
@@ -126,14 +141,11 @@ mod tests {
     }
 
     #[test]
-    fn a_flush_at_the_exit_does_not_displace_the_crash_report() {
+    fn a_crash_report_outlasts_a_flush_but_not_seconds_of_output() {
         assert_eq!(
             last_lines(&[(1, 0, "panic: nil"), (0, 5, "buffered")]),
             "buffered|panic: nil"
         );
-        assert_eq!(
-            last_lines(&[(1, 0, "panic: nil"), (0, 5_000, "later")]),
-            "panic: nil|later"
-        );
+        assert_eq!(last_lines(&[(1, 0, "panic: nil"), (0, 5_000, "later")]), "later");
     }
 }

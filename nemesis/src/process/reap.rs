@@ -3,7 +3,8 @@
 use super::group::Group;
 use super::message::Message;
 use super::{
-    Cause, Death, ExitClass, Exited, NodeProcess, ProcessError, SIGNAL_PATIENCE, State, descendants,
+    Cause, Death, ExitClass, Exited, LATE_EXIT, LogMark, NodeProcess, ProcessError, SIGNAL_PATIENCE, State,
+    descendants,
 };
 use crate::data::DataDirectory;
 use nix::sys::signal::Signal;
@@ -93,6 +94,11 @@ impl NodeProcess {
             if self.classify(&death, Some(&exit)).is_none() {
                 return Ok(Some(death));
             }
+            // What this process has logged cannot explain the exit of the next one.
+            self.logs_at_denial = LogMark::new(self.all_logs(), self.disk.as_ref());
+            self.disk
+                .iter()
+                .for_each(|disk| disk.advance_log_mark(&self.logs_at_denial));
         }
     }
 
@@ -123,7 +129,8 @@ impl NodeProcess {
         status: ExitStatus,
         mut last_lines: Vec<String>,
     ) -> Death {
-        let was_denied = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty());
+        let was_denied = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty())
+            && self.memory_restored.is_none_or(|at| at.elapsed() < 2 * LATE_EXIT);
         // The last lines may precede the injection, and omit the other logs.
         let since_denial = was_denied
             .then(|| self.logs_at_denial.lines())
