@@ -22,6 +22,8 @@ pub(crate) struct Served {
     blocked: usize,
     /// The requests of an open loop that had waited longer than their timeout for a free client when the load ended.
     pub(crate) unsent: usize,
+    /// Whether only some nodes are meant to serve, so that an average over the nodes means nothing.
+    pub(crate) has_standbys: bool,
 }
 
 impl Served {
@@ -52,8 +54,12 @@ impl Served {
     /// The share of the sent requests that succeeded, averaged over the nodes. Clients send fewer to a node that fails them,
     /// which must not raise the result.
     fn share(&self) -> f64 {
+        let overall = self.ok as f64 / self.all as f64;
+        if self.has_standbys || self.by_node.is_empty() {
+            return overall;
+        }
         let shares = self.by_node.values().map(|(ok, all)| *ok as f64 / *all as f64);
-        (self.ok as f64 / self.all as f64).min(shares.sum::<f64>() / self.by_node.len() as f64)
+        overall.min(shares.sum::<f64>() / self.by_node.len() as f64)
     }
 
     /// The share of all requests that succeeded, including those that were never sent.

@@ -93,6 +93,17 @@ impl Observer for Observed<'_> {
             view,
             ..
         } = self.context;
+        // A node that has survived a disk error may need the restart that a later fault brings.
+        if self
+            .context
+            .log
+            .state()
+            .effects
+            .iter()
+            .any(|(_, it)| !it.surviving_nodes.is_empty())
+        {
+            return Serving::Untested;
+        }
         // The workload may not repeat a request that failed.
         let recent_ns = self
             .now_ns()
@@ -153,12 +164,11 @@ impl Context {
             && faults.any(|it| restarts(it.variant.kind()))
             && !self.scale.is_base
             && !has_own_timing(&self.test);
-        if !applies || pacing::serving(step.waited, cluster) != Serving::Refused {
-            Hold::Release
-        } else if step.waited < pacing::recovery_time(&self.test, &self.scale, self.start_up) {
-            Hold::Keep
-        } else {
-            Hold::Abandon
+        // The loss is recorded by then, and remains a finding after the restart.
+        let limit = || pacing::recovery_time(&self.test, &self.scale, self.start_up) + REPEAT_TIME;
+        match applies && pacing::serving(step.waited, cluster) == Serving::Refused && step.waited < limit() {
+            true => Hold::Keep,
+            false => Hold::Release,
         }
     }
 

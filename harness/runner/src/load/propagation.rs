@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
+use splitbrain_checker::history::Outcome;
 use tokio::time::{Instant, sleep};
 
 use super::Client;
@@ -75,6 +76,9 @@ impl Propagation {
                 return Ok(true);
             }
             let response = client.invoke(&op, None).await?.response;
+            if response.outcome != Outcome::Ok {
+                return Ok(false);
+            }
             // A counter that also decreases shows its lag only in that the nodes disagree.
             counters.extend(response.value.ok().and_then(|value| value.as_i64()));
             lagging = client.load.generator().lagging_reads();

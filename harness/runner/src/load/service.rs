@@ -334,11 +334,17 @@ impl Service {
         }
     }
 
-    /// A key that this node has stopped serving, if its next request of this type should try it again.
+    /// A key that some node has stopped serving, if the next request of this type at `node` should try it. It may have moved there.
     pub(crate) fn key_to_retry(&self, node: usize, operation: Operation, now_ns: u64) -> Option<u64> {
         let mut nodes = self.nodes();
-        let (_, entry) = nodes[node].iter_mut().find(|it| it.0 == operation)?;
-        entry.keys.next_retry(now_ns)
+        let index = nodes[node]
+            .iter()
+            .position(|it| it.0 == operation && it.1.keys.is_retry_due(now_ns))?;
+        let (own, peers) = (&nodes[node][index].1.keys, peers(&nodes, operation));
+        let refusals = peers.iter().flat_map(|it| it.keys.refusals());
+        let unserved = refusals.filter(|it| own.last_served_ns(it.key) <= Some(it.since_ns));
+        let keys = Vec::from_iter(unserved.map(|it| it.key));
+        nodes[node][index].1.keys.next_retry(&keys, now_ns)
     }
 
     /// What has been pending since `cutoff_ns` or earlier, given whether each node is a leader now.
@@ -372,7 +378,7 @@ impl Service {
                     pending.push(whole(since_ns));
                     continue;
                 }
-                let is_sharded = peers.iter().any(|it| it.keys.is_shard);
+                let is_sharded = peers.iter().any(|it| it.keys.is_shard || it.is_successor);
                 for refused in entry.keys.refusals().filter(|it| it.since_ns <= cutoff_ns) {
                     let serves_it =
                         |it: &&Entry| it.keys.last_served_ns(refused.key) > Some(refused.since_ns);
@@ -420,8 +426,14 @@ impl Service {
         let nodes = self.nodes();
         let is_exempt = |(operation, entry): &(Operation, Entry)| {
             let peers = peers(&nodes, *operation);
-            let is_served_in_role =
-                role.is_some_and(|role| peers.iter().any(|it| it.roles[usize::from(role)]));
+            let is_served_in_role = match role {
+                Some(role) => peers.iter().any(|it| it.roles[usize::from(role)]),
+                // Without roles, a node that fails while several others serve is broken, unless it rejects the request.
+                None => {
+                    entry.last_failure.cause != Cause::Rejection
+                        && peers.iter().filter(|it| it.is_served()).count() > 1
+                }
+            };
             let is_required = entry.is_required(role, &peers) && !has_moved(&peers, false);
             entry.last_served_ns() < Some(entry.last_failure.invoked_ns) && !is_served_in_role && !is_required
         };

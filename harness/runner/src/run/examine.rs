@@ -58,7 +58,7 @@ pub(super) fn examine(
         .map_or(0.0, |start| seconds_between(start, after.load_end_ns));
     let (mut counts, mut quiet_ops) = (OpCounts::default(), [0; 2]);
     let mut served = Served::default();
-    served.unsent = after.unsent as usize;
+    (served.unsent, served.has_standbys) = (after.unsent as usize, after.has_standbys);
     let mut count = |history: &History| {
         served.count(history, after.load_end_ns, &faults);
         count_ops(&mut counts, history, load_seconds, after.load_end_ns);

@@ -122,6 +122,8 @@ pub(super) struct Aftermath {
     pub(super) recovery: Option<Recovery>,
     /// What the nodes did not serve again; none if that was not awaited.
     pub(super) unserved: Option<Unserved>,
+    /// Whether the role of a node lets it refuse all requests.
+    pub(super) has_standbys: bool,
     pub(super) never_served: Vec<NeverServed>,
     /// The first response that cannot be decoded.
     pub(super) corrupt_response: Option<Finding>,
@@ -237,6 +239,7 @@ impl Stage<'_> {
             failovers: None,
             recovery: None,
             unserved: None,
+            has_standbys: false,
             never_served: Vec::new(),
             corrupt_response: None,
             update_errors: UpdateErrors::default(),
@@ -465,14 +468,17 @@ impl Stage<'_> {
             let outage = outage.filter(Unserved::has_loss);
             let (recovery, unserved) = self.await_recovery(service, start_up).await.unzip();
             let unserved = unserved.flatten();
-            let is_certain = |it: &Unserved| it.has_loss() && !it.is_host_busy();
             after.unserved = match outage {
-                Some(outage) if is_certain(&outage) || !unserved.as_ref().is_some_and(is_certain) => {
+                Some(outage)
+                    if outage.is_certain() || !unserved.as_ref().is_some_and(Unserved::is_certain) =>
+                {
                     Some(outage)
                 }
                 _ => unserved,
             };
             after.recovery = recovery;
+            let is_standby = |node| ending.load.service.is_standby(node, ending.view.is_leader(node));
+            after.has_standbys = (0..self.cluster.addrs().len()).any(is_standby);
             after.never_served = ending.load.service.never_served(self.test.layout().voters);
             after.never_served.retain(|it| !ending.view.is_outside(it.node));
             match Reach::observe(&self.cluster, clock.now_ns()) {

@@ -46,7 +46,7 @@ impl ServiceWait<'_> {
     /// Keeps in `outage` the first loss of service between the faults, which a later restart could hide. It never returns.
     pub(super) async fn watch(&self, recovery_time: Duration, outage: &mut Option<Unserved>) -> Infallible {
         let mut suspected = None;
-        while outage.as_ref().is_none_or(Unserved::is_host_busy) {
+        while !outage.as_ref().is_some_and(Unserved::is_certain) {
             sleep(SAMPLE_INTERVAL).await;
             let cutoff_ns = self.load.pen.clock().now_ns().saturating_sub(SUSPECT_NS);
             let mut unserved = self.unserved(cutoff_ns, &Recovery::default(), recovery_time);

@@ -49,6 +49,17 @@ impl Unserved {
             .any(|it| it.is_lost(self.now_ns, self.recovery_time))
     }
 
+    /// Whether it gives a confirmed finding.
+    pub(crate) fn is_certain(&self) -> bool {
+        let is_lost = |it: &Pending| {
+            it.is_lost(self.now_ns, self.recovery_time) && it.last_failure.cause != Cause::Conflict
+        };
+        self.refused().any(is_lost)
+            && !self.is_host_busy()
+            && self.exemption.is_none()
+            && self.caveat.is_none()
+    }
+
     pub(crate) fn has_refusals(&self) -> bool {
         self.refused().next().is_some()
     }

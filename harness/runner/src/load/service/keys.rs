@@ -32,6 +32,7 @@ pub(super) struct Keys {
     /// The refusals of keys that it has never served, since the last retry.
     new_refusals: u32,
     retried_ns: u64,
+    retries: usize,
     /// Whether it rejected some keys before the first fault, as a node does that has only its own shard.
     pub(super) is_shard: bool,
 }
@@ -42,7 +43,7 @@ impl Keys {
             self.served.clear();
         }
         self.served.insert(key, invoked_ns);
-        if self.refused.first().is_some_and(|it| it.key == key) {
+        if self.refused.iter().any(|it| it.key == key) {
             self.retried_ns = 0;
         }
         self.refused.retain(|it| it.key != key);
@@ -76,17 +77,25 @@ impl Keys {
         self.served.get(&key).copied()
     }
 
-    /// The key to request now, if any, because the workload may never do so again: the oldest refused one, or else the least
-    /// recently served one if new keys are refused.
-    pub(super) fn next_retry(&mut self, now_ns: u64) -> Option<u64> {
-        let key = match self.refused.first() {
-            _ if now_ns < self.retried_ns + RETRY_NS => return None,
-            Some(oldest) => oldest.key,
-            None if self.is_shard || self.new_refusals < NEW_REFUSALS_MIN => return None,
-            None => *self.served.iter().min_by_key(|(key, ns)| (**ns, **key))?.0,
-        };
-        (self.retried_ns, self.new_refusals) = (now_ns, 0);
-        Some(key)
+    pub(super) fn is_retry_due(&self, now_ns: u64) -> bool {
+        now_ns >= self.retried_ns + RETRY_NS
+    }
+
+    /// The key to request now, if any, because the workload may never do so again: each of the `refused` ones in turn, or else
+    /// the least recently served one if new keys are refused.
+    pub(super) fn next_retry(&mut self, refused: &[u64], now_ns: u64) -> Option<u64> {
+        (self.retried_ns, self.retries) = (now_ns, self.retries + 1);
+        if !refused.is_empty() {
+            return Some(refused[self.retries % refused.len()]);
+        }
+        if self.is_shard || self.new_refusals < NEW_REFUSALS_MIN {
+            return None;
+        }
+        self.new_refusals = 0;
+        self.served
+            .iter()
+            .min_by_key(|(key, ns)| (**ns, **key))
+            .map(|(key, _)| *key)
     }
 }
 
@@ -100,14 +109,13 @@ mod tests {
         keys.served(7, 1);
         keys.served(3, 2);
         for key in 10..13 {
-            assert_eq!(keys.next_retry(RETRY_NS), None);
+            assert_eq!(keys.next_retry(&[], RETRY_NS), None);
             keys.refused(key, &Failure::default(), false);
         }
-        assert_eq!((keys.refusals().count(), keys.next_retry(RETRY_NS)), (0, Some(7)));
-        keys.refused(7, &Failure::default(), false);
         assert_eq!(
-            [RETRY_NS + 1, 2 * RETRY_NS].map(|ns| keys.next_retry(ns)),
-            [None, Some(7)]
+            (keys.refusals().count(), keys.next_retry(&[], RETRY_NS)),
+            (0, Some(7))
         );
+        assert!(!keys.is_retry_due(RETRY_NS + 1) && keys.is_retry_due(2 * RETRY_NS));
     }
 }
