@@ -16,6 +16,8 @@ const STALL_STEPS: u64 = 200;
 const JUMP_WRITES: usize = 6;
 /// After a jump, deadlines vary by up to this many invocations.
 const NOISE: u64 = 100;
+/// The work of trying a write, in steps of the budget.
+const STEPS_PER_WRITE: usize = 16;
 /// The memory of a remembered state, with the spare capacity of its table.
 const BYTES_PER_STATE: usize = 48;
 /// The memory of an operation in the indexes of a state.
@@ -66,7 +68,7 @@ pub(super) fn search(
     if !(problem.keys..problem.values).all(|value| state.can_return(value as u32)) {
         return Ok(Outcome::Exhausted);
     }
-    state.push_reads();
+    state.push_reads(0..problem.processes as u32);
     let mut dead: FxHashSet<u128> = FxHashSet::default();
     let mut frames = vec![Frame::new(&state, None)];
     let (mut best, mut stalled, mut jumps) = (0, 0, 0_u64);
@@ -74,7 +76,8 @@ pub(super) fn search(
         if state.is_complete() {
             return Ok(Outcome::Found(state.order()));
         }
-        budget.spend_steps(problem.processes, bytes + dead.len() * BYTES_PER_STATE)?;
+        let choices = frames.last().map_or(0, |top| top.choices.len());
+        budget.spend_steps(STEPS_PER_WRITE + choices, bytes + dead.len() * BYTES_PER_STATE)?;
         stalled += 1;
         if state.progress > best {
             (best, stalled, jumps) = (state.progress, 0, 0);

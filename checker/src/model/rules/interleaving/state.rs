@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::iter::successors;
 
 /// What an operation requires of its register.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Condition {
     Always,
     Holds(u32),
@@ -39,6 +40,22 @@ pub(super) const UNBOUNDED: u32 = u32::MAX;
 /// An optional write ranks like a required one whose deadline is this many invocations later.
 const OPTIONAL_DELAY: u64 = 30;
 
+/// What enables a read: the write of a value, or any write of a key.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Wait {
+    Value(u32),
+    Key(u32),
+}
+
+/// Adds an entry to a set, or removes it.
+fn update<T: Ord>(set: &mut BTreeSet<T>, entry: T, is_member: bool) {
+    _ = if is_member {
+        set.insert(entry)
+    } else {
+        set.remove(&entry)
+    };
+}
+
 pub(super) struct State<'a> {
     steps: &'a [Step],
     /// A write may be invoked this long after the completion of an operation that follows it.
@@ -47,8 +64,17 @@ pub(super) struct State<'a> {
     programs: Vec<(Vec<u32>, usize)>,
     /// The processes that have required operations left, by the invocation of the next one.
     active: BTreeSet<(u32, u32)>,
-    /// By value, its optional writes, each with the number of required operations that precede it in its process.
-    optional: Vec<Vec<(u32, usize)>>,
+    /// The processes whose next operation is a read, by what it waits for. Each timeout starts a new process, so a step
+    /// that visited all of them would make the search quadratic.
+    readers: BTreeSet<(Wait, u32)>,
+    /// The same for the values that an optional write stores: by the first invocation of one, and by value.
+    awaited: BTreeSet<(u32, u32, u32)>,
+    /// By value, the first invocation of an optional write.
+    first_optional: Vec<Option<u32>>,
+    /// The remaining optional writes, by value and condition.
+    optional: BTreeSet<(u32, Condition, u32)>,
+    /// For each operation, the number of required operations that precede it in its process.
+    preceding: Vec<usize>,
     held: Vec<u32>,
     /// The operations of the prefix, each with the value that its register held before.
     trail: Vec<(u32, u32)>,
@@ -79,7 +105,11 @@ impl<'a> State<'a> {
             slack,
             programs: vec![(Vec::new(), 0); problem.processes],
             active: BTreeSet::new(),
-            optional: vec![Vec::new(); problem.values],
+            readers: BTreeSet::new(),
+            awaited: BTreeSet::new(),
+            first_optional: vec![None; problem.values],
+            optional: BTreeSet::new(),
+            preceding: Vec::with_capacity(problem.steps.len()),
             held: (0..problem.keys as u32).collect(),
             trail: Vec::new(),
             is_done: vec![false; problem.steps.len()],
@@ -92,18 +122,15 @@ impl<'a> State<'a> {
         };
         for (op, step) in (0..).zip(&problem.steps) {
             let (program, _) = &mut state.programs[step.process as usize];
+            state.preceding.push(program.len());
             match (step.end, step.writes) {
-                (Some(_), _) => {
-                    state
-                        .active
-                        .extend(program.is_empty().then_some((op, step.process)));
-                    program.push(op);
-                }
-                (None, Some(value)) => state.optional[value as usize].push((op, program.len())),
+                (Some(_), _) => program.push(op),
+                (None, Some(value)) => _ = state.first_optional[value as usize].get_or_insert(step.start),
                 (None, None) => {}
             }
             state.index(op, true);
         }
+        (0..problem.processes as u32).for_each(|process| state.index_next(process, true));
         state
     }
 
@@ -122,22 +149,43 @@ impl<'a> State<'a> {
     /// Adds an operation to the remaining ones, or removes it.
     fn index(&mut self, op: u32, remains: bool) {
         let step = self.steps[op as usize];
-        let update = |set: &mut BTreeSet<_>, entry| {
-            _ = if remains {
-                set.insert(entry)
-            } else {
-                set.remove(&entry)
-            }
-        };
         let change = if remains { 1 } else { -1 };
         self.is_done[op as usize] = !remains;
         if let Some(value) = step.writes {
-            update(&mut self.writers, (value, step.start, op));
+            update(&mut self.writers, (value, step.start, op), remains);
+            if step.end.is_none() {
+                update(&mut self.optional, (value, step.condition, op), remains);
+            }
             self.supply[value as usize] += change;
         }
         if let (Condition::Holds(value), Some(end)) = (step.condition, step.end) {
-            update(&mut self.observers, (value, end, op));
+            update(&mut self.observers, (value, end, op), remains);
             self.supply[value as usize] -= change * i32::from(step.writes.is_some());
+        }
+    }
+
+    /// The next required operation of a process.
+    fn next(&self, process: u32) -> Option<u32> {
+        let (program, position) = &self.programs[process as usize];
+        program.get(*position).copied()
+    }
+
+    /// Adds the next operation of a process to the indexes of such operations, or removes it.
+    fn index_next(&mut self, process: u32, is_next: bool) {
+        let Some(op) = self.next(process) else { return };
+        update(&mut self.active, (op, process), is_next);
+        let step = self.steps[op as usize];
+        match step.condition {
+            _ if step.writes.is_some() => {}
+            Condition::Holds(value) => {
+                update(&mut self.readers, (Wait::Value(value), process), is_next);
+                if let Some(start) = self.first_optional[value as usize] {
+                    update(&mut self.awaited, (start, value, process), is_next);
+                }
+            }
+            Condition::Always | Condition::Lacks(_) => {
+                update(&mut self.readers, (Wait::Key(step.key), process), is_next);
+            }
         }
     }
 
@@ -146,16 +194,13 @@ impl<'a> State<'a> {
         let (step, was_done) = (self.steps[op as usize], self.is_done[op as usize]);
         self.index(op, was_done);
         if step.end.is_some() {
-            let (program, position) = &mut self.programs[step.process as usize];
-            if let Some(next) = program.get(*position) {
-                self.active.remove(&(*next, step.process));
-            }
+            self.index_next(step.process, false);
+            let (_, position) = &mut self.programs[step.process as usize];
             (*position, self.progress) = match was_done {
                 true => (*position - 1, self.progress - 1),
                 false => (*position + 1, self.progress + 1),
             };
-            self.active
-                .extend(program.get(*position).map(|next| (*next, step.process)));
+            self.index_next(step.process, true);
         }
         let previous = std::mem::replace(&mut self.held[step.key as usize], value);
         let code = |value: u32| self.codes[self.steps.len() + value as usize];
@@ -192,21 +237,19 @@ impl<'a> State<'a> {
         let (mut heads, mut horizon) = (Vec::new(), UNBOUNDED);
         for (op, _) in &self.active {
             let step = &self.steps[*op as usize];
-            // Reads may be stale, so those beyond the horizon count too.
-            if step.start <= horizon || step.writes.is_none() {
-                horizon = horizon.min(step.end.unwrap_or(UNBOUNDED).saturating_add(self.slack));
-                heads.push(*op);
+            if step.start > horizon {
+                break;
             }
+            horizon = horizon.min(step.end.unwrap_or(UNBOUNDED).saturating_add(self.slack));
+            heads.push(*op);
         }
         (heads, horizon)
     }
 
-    /// Appends every read that is possible. That excludes no solution, because a read changes nothing.
-    pub(super) fn push_reads(&mut self) {
-        let processes: Vec<u32> = self.active.iter().map(|(_, process)| *process).collect();
+    /// Appends every read of these processes that is possible. That excludes no solution, because a read changes nothing.
+    pub(super) fn push_reads(&mut self, processes: impl IntoIterator<Item = u32>) {
         for process in processes {
-            while let (program, position) = &self.programs[process as usize]
-                && let Some(op) = program.get(*position).copied()
+            while let Some(op) = self.next(process)
                 && self.steps[op as usize].writes.is_none()
                 && self.is_enabled(&self.steps[op as usize])
             {
@@ -217,10 +260,16 @@ impl<'a> State<'a> {
 
     /// Appends a write, and the reads that it enables. Returns `false` if the overwritten value is needed and cannot return.
     pub(super) fn push_write(&mut self, op: u32) -> bool {
-        let previous = self.push(op);
-        let is_viable = self.steps[op as usize].writes == Some(previous) || self.can_return(previous);
+        let (step, previous) = (self.steps[op as usize], self.push(op));
+        let is_viable = step.writes == Some(previous) || self.can_return(previous);
         if is_viable {
-            self.push_reads();
+            let waits = [Wait::Value(self.held[step.key as usize]), Wait::Key(step.key)];
+            let readers = waits
+                .iter()
+                .flat_map(|wait| self.readers.range((*wait, 0)..=(*wait, u32::MAX)));
+            self.push_reads(Vec::from_iter(
+                readers.map(|(_, process)| *process).chain([step.process]),
+            ));
         }
         is_viable
     }
@@ -247,42 +296,56 @@ impl<'a> State<'a> {
             match step.condition {
                 _ if self.is_enabled(step) => choices.push((self.priority(step), op)),
                 Condition::Holds(value) => wanted.push(value),
-                Condition::Always | Condition::Lacks(_) => {
-                    let optional = self.optional.iter().filter_map(|writes| writes.first());
-                    let optional = optional.map(|(op, _)| &self.steps[*op as usize]);
-                    wanted.extend(
-                        optional
-                            .filter(|other| other.key == step.key)
-                            .filter_map(|other| other.writes),
-                    );
-                }
+                Condition::Always | Condition::Lacks(_) => {}
             }
         }
-        // An optional write can be delayed until an operation waits for it, and equal ones are interchangeable.
+        // Reads may be stale, so those beyond the horizon count too.
+        let after =
+            |&&(start, value, _): &&(u32, u32, u32)| self.awaited.range((start, value + 1, 0)..).next();
+        let awaited = successors(self.awaited.first(), after).take_while(|(start, ..)| *start <= horizon);
+        wanted.extend(awaited.map(|(_, value, _)| *value));
+        for (wait, _) in self.readers.range((Wait::Key(0), 0)..) {
+            let is_of_key = |op: u32| *wait == Wait::Key(self.steps[op as usize].key);
+            wanted.extend(self.optional.iter().filter(|it| is_of_key(it.2)).map(|it| it.0));
+        }
+        // An optional write can be delayed until an operation waits for it.
         let mut visited = BTreeSet::new();
         while let Some(value) = wanted.pop() {
             if !visited.insert(value) {
                 continue;
             }
-            let mut conditions = Vec::new();
-            for (op, preceding) in &self.optional[value as usize] {
-                let step = &self.steps[*op as usize];
-                if step.start > horizon {
-                    break;
-                }
-                let is_due = self.programs[step.process as usize].1 >= *preceding;
-                if self.is_done[*op as usize] || !is_due || conditions.contains(&step.condition) {
-                    continue;
-                }
-                conditions.push(step.condition);
+            for op in self.optional_writes(value, horizon) {
+                let step = &self.steps[op as usize];
                 match step.condition {
-                    _ if self.is_enabled(step) => choices.push((self.priority(step), *op)),
+                    _ if self.is_enabled(step) => choices.push((self.priority(step), op)),
                     Condition::Holds(expected) => wanted.push(expected),
                     Condition::Always | Condition::Lacks(_) => {}
                 }
             }
         }
         choices
+    }
+
+    /// The first optional write of a value with each condition that can come next. Equal ones are interchangeable.
+    fn optional_writes(&self, value: u32, horizon: u32) -> impl Iterator<Item = u32> {
+        let first_from = move |condition, op| self.optional.range((value, condition, op)..).next();
+        let conditions = successors(first_from(Condition::Always, 0), move |it| {
+            first_from(it.1, u32::MAX)
+        });
+        conditions
+            .take_while(move |it| it.0 == value)
+            .filter_map(move |first| {
+                let equal = self
+                    .optional
+                    .range(*first..=(value, first.1, u32::MAX))
+                    .map(|it| it.2);
+                equal
+                    .take_while(|op| self.steps[*op as usize].start <= horizon)
+                    .find(|op| {
+                        self.programs[self.steps[*op as usize].process as usize].1
+                            >= self.preceding[*op as usize]
+                    })
+            })
     }
 
     /// A cas comes first, because its chance may not return. Then the earliest deadline of the write or of an observer decides.
