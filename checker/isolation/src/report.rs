@@ -148,6 +148,9 @@ struct Levels<'t> {
 /// violated.
 const THOROUGH_MAX: usize = 20_000;
 
+/// With more transactions, a search may use up the time limit, so the levels that need none are decided first.
+const SHORT_MAX: usize = 2_000;
+
 /// At most this many cycles of a level are minimized to find their names.
 const RENAMED_MAX: usize = 4;
 
@@ -267,9 +270,23 @@ impl<'t> Levels<'t> {
     fn decide_each(&mut self, facts: &Facts, wanted: &[Level], limits: &Limits) {
         let judge = Judge::new(facts, limits);
         let is_thorough = wanted.len() > 1 && facts.len() <= THOROUGH_MAX;
+        let is_early = |level: &&Level| level.isolation.is_quick() && facts.len() > SHORT_MAX;
+        let (early, late): (Vec<Level>, Vec<Level>) = wanted.iter().partition(is_early);
+        self.decide_in_turn(&judge, facts, &early, is_thorough, limits);
         if !facts.is_ordered() && wanted.iter().any(|level| !level.isolation.is_quick()) {
             self.prove(&judge, wanted);
         }
+        self.decide_in_turn(&judge, facts, &late, is_thorough, limits);
+    }
+
+    fn decide_in_turn(
+        &mut self,
+        judge: &Judge<'_>,
+        facts: &Facts,
+        wanted: &[Level],
+        is_thorough: bool,
+        limits: &Limits,
+    ) {
         for level in wanted {
             let known = self.standing(*level);
             // A violated level may have further anomalies, but skip it if a weaker order is already violated.
