@@ -6,7 +6,8 @@
 //!
 //! A lease begins no earlier than the invocation of its grant or renewal, which gives an exact lower bound for its
 //! expiry. There is no such upper bound, because an unavailable system revokes nothing and a new leader restarts every
-//! TTL. Only the time during which one leader kept granting other leases therefore counts as lateness.
+//! TTL. Only the time during which one leader kept granting other leases therefore counts as lateness. An indeterminate
+//! renewal may take effect at any time, but only once and only while its lease is held.
 
 use std::collections::BTreeMap;
 
@@ -122,8 +123,10 @@ struct Lease {
     last_held: Option<Moment>,
     /// The latest time at which its TTL certainly began or began again.
     started: Option<Moment>,
-    /// For the grant and each renewal that may have taken effect: its start, and the latest end so far.
+    /// For the grant and each successful renewal: its start, and the latest end so far.
     extensions: Vec<(u64, u64)>,
+    /// The start of each indeterminate renewal.
+    indeterminate_ns: Vec<u64>,
     /// The latest start of a call that found it absent.
     last_absent_ns: Option<u64>,
     is_expired: bool,
@@ -206,7 +209,9 @@ impl Leases {
             Some(false) => lease.last_absent_ns = Some(call.invoked_ns),
             None => {}
         }
-        if &*call.f == "renew" && call.outcome != Outcome::Fail {
+        if &*call.f == "renew" && call.outcome == Outcome::Info {
+            lease.indeterminate_ns.push(call.invoked_ns);
+        } else if &*call.f == "renew" && call.outcome == Outcome::Ok {
             lease.extend(call.invoked_ns, end_ns);
             if answer(call) == Some(&Datum::Bool(true)) {
                 findings.count("renewed", 1);
@@ -336,7 +341,12 @@ impl Leases {
         };
         let extensions = &lease.extensions[..lease.extensions.partition_point(|it| it.0 <= end_ns)];
         let extended_ns = extensions.last().map_or(0, |it| it.1).max(first_held_ns);
-        let limit_ns = ttl_ns.saturating_mul(LATE_TTLS).saturating_add(GRACE_NS);
+        let once_ns = ttl_ns.saturating_mul(LATE_TTLS).saturating_add(GRACE_NS);
+        // Each indeterminate renewal may start that time again, in the middle of a gap between two grants.
+        let renewals = lease
+            .indeterminate_ns
+            .partition_point(|start_ns| *start_ns <= end_ns) as u64;
+        let limit_ns = (once_ns.saturating_add(GAP_MAX_NS).saturating_mul(renewals)).saturating_add(once_ns);
         let age_ns = call.invoked_ns.saturating_sub(extended_ns);
         if age_ns <= limit_ns || is_untimed(&call.argument) {
             return;
