@@ -52,6 +52,9 @@ struct Bank {
     by_total: FxHashMap<i128, Reads>,
     /// The last read with a total.
     last: Option<u32>,
+    /// The total and the end of the first such read, and the start of the first transfer.
+    first: Option<(i128, u64)>,
+    transferred_ns: Option<u64>,
 }
 
 const KINDS: [&str; 4] = ["wrong-total", "no-balance", "unknown-account", "overdrawn"];
@@ -68,9 +71,11 @@ fn check_banks(whole: &Whole<'_, impl Source>, may_overdraw: bool) -> Result<Rul
         if let Some(balances) = read(call).map_err(bad)? {
             bank.has_accounts |= entries(balances).next().is_some();
             bank.note(
-                at,
+                (at, call.end_ns().unwrap_or(u64::MAX)),
                 show(at, call, balances, accounts.as_ref(), &mut findings).map_err(bad)?,
             );
+        } else if &*call.f == "transfer" {
+            bank.transferred_ns.get_or_insert(call.invoked_ns);
         }
         Ok(whole.budget.spend(2 * bank.by_total.len() * size_of::<Reads>())?)
     })?;
@@ -110,12 +115,13 @@ fn check_banks(whole: &Whole<'_, impl Source>, may_overdraw: bool) -> Result<Rul
 }
 
 impl Bank {
-    fn note(&mut self, at: u32, shown: Shown) {
+    fn note(&mut self, (at, end_ns): (u32, u64), shown: Shown) {
         self.reads += 1;
         if !shown.is_whole {
             return;
         }
         let previous = self.last.replace(at);
+        self.first.get_or_insert((shown.total, end_ns));
         let reads = self.by_total.entry(shown.total).or_insert_with(|| Reads {
             first: at,
             previous,
@@ -128,8 +134,14 @@ impl Bank {
         }
     }
 
-    /// The most frequent total. Ties go to the one that was read first.
+    /// The total before the first transfer, or else the most frequent one. Ties go to the one that was read first.
     fn usual_total(&self) -> Option<i128> {
+        if let Some((total, _)) = self
+            .first
+            .filter(|(_, end_ns)| Some(*end_ns) < self.transferred_ns)
+        {
+            return Some(total);
+        }
         let usual = (self.by_total.iter()).max_by_key(|(_, reads)| (reads.count, Reverse(reads.first)));
         usual.map(|(total, _)| *total)
     }
