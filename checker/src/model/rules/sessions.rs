@@ -4,8 +4,8 @@
 //! others. The guarantees hold if one order of the writes satisfies all these constraints, with each cas directly after
 //! the write that it expected.
 //!
-//! `monotonic-writes` and `writes-follow-reads` constrain the order of the writes, which reads reveal only if they are
-//! monotonic. A history that violates them only under that assumption is therefore inconclusive.
+//! A single guarantee can be satisfied by an order of the writes that no store would choose, such as the reverse of the
+//! order in which one process wrote. A history that satisfies it only in such an order is inconclusive.
 
 use std::ops::ControlFlow;
 
@@ -56,15 +56,22 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
         &|guarantee| model.implies(guarantee),
         model.implies(C::Session),
     )?;
-    if matches!(model, C::MonotonicWrites | C::WritesFollowReads) && report.verdict == RuleVerdict::Valid {
-        let assumed = |guarantee| [model, C::MonotonicReads, C::MonotonicWrites].contains(&guarantee);
-        if let RuleVerdict::Invalid(found) = check_all(whole, &assumed, true)?.verdict {
-            report.verdict = RuleVerdict::Unknown(format!(
-                "reads without versions cannot refute `{model}` by itself, but they violate `session`: {}; report \
-                 a version with each value, or check `session`",
-                found.counterexample.reason
-            ));
-        }
+    // The guarantees on reads need an order of the writes, and those on writes need reads that reveal it.
+    let assumed = match model {
+        C::MonotonicReads | C::ReadYourWrites => [C::MonotonicWrites, C::WritesFollowReads],
+        C::MonotonicWrites | C::WritesFollowReads => [C::MonotonicWrites, C::MonotonicReads],
+        _ => return Ok(report),
+    };
+    let has = |guarantee| guarantee == model || assumed.contains(&guarantee);
+    if report.verdict == RuleVerdict::Valid
+        && let RuleVerdict::Invalid(found) =
+            check_all(whole, &has, assumed.contains(&C::MonotonicReads))?.verdict
+    {
+        report.verdict = RuleVerdict::Unknown(format!(
+            "reads without versions cannot refute `{model}` by itself, but they violate `session`: {}; report \
+             a version with each value, or check `session`",
+            found.counterexample.reason
+        ));
     }
     Ok(report)
 }
