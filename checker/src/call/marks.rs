@@ -30,6 +30,11 @@ impl Marks {
         }
     }
 
+    /// Records that the events have their recorded times again.
+    pub(crate) fn forget_shift(&mut self) {
+        self.shift_ns = 0;
+    }
+
     /// The greatest such shift, which bounds the error of a measured duration.
     pub(crate) fn shift_ns(&self) -> u64 {
         self.shift_ns

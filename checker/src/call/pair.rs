@@ -148,6 +148,11 @@ impl CallsBuilder {
         self.overtaken
     }
 
+    /// The latest recorded time so far.
+    pub(crate) fn latest_ns(&self) -> u64 {
+        self.latest_ns
+    }
+
     /// The greatest difference between an adjusted and a recorded time.
     pub(crate) fn shift_ns(&self) -> u64 {
         self.shift_ns

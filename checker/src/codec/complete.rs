@@ -121,15 +121,6 @@ pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
     Ok(())
 }
 
-/// Whether an update returned a count, or whether it changed a set. The models ignore both.
-pub(super) fn has_unchecked_result(call: &Call) -> bool {
-    match result(call).filter(|result| **result != call.argument) {
-        Some(Datum::Int(_)) => matches!(&*call.f, "add" | "inc" | "increment" | "dec" | "decrement"),
-        Some(Datum::Bool(_)) => matches!(&*call.f, "add" | "remove"),
-        _ => false,
-    }
-}
-
 fn is_write(f: &str) -> bool {
     matches!(f, "write" | "w" | "put" | "enqueue" | "push" | "append")
 }

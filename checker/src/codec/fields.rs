@@ -68,14 +68,19 @@ impl Fields {
         self.values[at].take().filter(|value| *value != Datum::Nil)
     }
 
-    /// Converts the fields to an event.
-    pub(super) fn event(mut self) -> Result<CallEvent, String> {
+    /// Converts the fields to an event for a built-in model.
+    pub(super) fn event(self) -> Result<CallEvent, String> {
+        self.event_for(false)
+    }
+
+    /// Converts the fields to an event. If it `is_verbatim`, the name of its operation keeps its case.
+    pub(super) fn event_for(mut self, is_verbatim: bool) -> Result<CallEvent, String> {
         // JSON and EDN readers disagree on which duplicate wins.
         if let Some(at) = self.again.iter().position(|again| *again) {
             return Err(format!("the op has more than one `{}`", NAMES[at]));
         }
         let kind = self.take(TYPE);
-        let outcome = match &*plain_name(name(kind.as_ref(), "type")?) {
+        let outcome = match &*plain_name(name(kind.as_ref(), "type")?, false) {
             "invoke" => None,
             "ok" => Some(Outcome::Ok),
             "fail" => Some(Outcome::Fail),
@@ -103,7 +108,7 @@ impl Fields {
         }
         let f: Arc<str> = match f {
             None if is_txn() => "txn".into(),
-            Some(Datum::Str(f) | Datum::Keyword(f) | Datum::Symbol(f)) => match plain_name(&f) {
+            Some(Datum::Str(f) | Datum::Keyword(f) | Datum::Symbol(f)) => match plain_name(&f, is_verbatim) {
                 Cow::Borrowed(_) => f,
                 Cow::Owned(plain) => plain.into(),
             },
@@ -127,11 +132,12 @@ fn name<'a>(value: Option<&'a Datum>, field: &str) -> Result<&'a str, String> {
     name.ok_or_else(|| format!("the `{field}` of the op must be a name, but is {}", value.kind()))
 }
 
-/// Normalizes a name. It removes the colon of a keyword that was converted to a string, and lowercases an all-uppercase
-/// name, such as a Java constant.
-fn plain_name(name: &str) -> Cow<'_, str> {
+/// Normalizes a name. It removes the colon of a keyword that was converted to a string. Unless it `keeps_case`, it
+/// lowercases an all-uppercase name, such as a Java constant.
+fn plain_name(name: &str, keeps_case: bool) -> Cow<'_, str> {
     let plain = name.strip_prefix(':').unwrap_or(name);
-    match plain.contains(|c: char| c.is_ascii_uppercase())
+    match !keeps_case
+        && plain.contains(|c: char| c.is_ascii_uppercase())
         && !plain.contains(|c: char| c.is_ascii_lowercase())
     {
         true => Cow::Owned(plain.to_ascii_lowercase()),

@@ -166,6 +166,7 @@ impl Stream {
             notes: Vec::new(),
             lines: Vec::new(),
             versions_of_calls: Vec::new(),
+            recorded_ns: Vec::new(),
             marks: self.marks.clone(),
         }
     }

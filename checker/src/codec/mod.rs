@@ -28,6 +28,7 @@ mod plain_registers;
 mod registers;
 mod sessions;
 mod source;
+mod time_order;
 mod transactions;
 
 use std::fmt;
@@ -37,15 +38,21 @@ use std::path::Path;
 use std::str::FromStr;
 
 pub use edn::edn_value;
+#[doc(hidden)]
+pub use export::to_calls;
 pub use export::{ExportError, KeyPart, Loss, each_key, export, export_calls};
 pub use json::json_value;
 pub use lines::{Entry, Stream};
 pub use plain_registers::read_registers;
+#[doc(hidden)]
+pub use registers::Placeholders;
 pub use registers::to_registers;
 pub use sessions::read_cobra;
 pub use transactions::{Deed, Interval, MicroOp, Transactions, read_plume, read_transactions};
 
-use crate::call::{CallEvent, Calls, CallsBuilder, Marks, name_transactions, ordered_drains, spell_deletes};
+use crate::call::{
+    CallEvent, Calls, CallsBuilder, Datum, Marks, name_transactions, ordered_drains, spell_deletes,
+};
 use crate::history::{
     History, Outcome, Parsed, Problem, ReadError, Version, VersionScope, Warning, read_native_in_scope,
 };
@@ -170,6 +177,8 @@ pub struct Imported {
     lines: Vec<u32>,
     /// For calls with versions, the version of each.
     versions_of_calls: Vec<Option<Version>>,
+    /// The recorded time of each event, if these contradict the order of the file.
+    recorded_ns: Vec<u64>,
     marks: Marks,
 }
 
@@ -197,10 +206,21 @@ impl Imported {
     /// The calls as registers, as from [`to_registers`], with the versions that their values included.
     #[must_use]
     pub fn registers(&self) -> Option<History> {
+        self.registers_by(&mut Datum::as_int)
+    }
+
+    /// Like [`Self::registers`] for keys, values and processes of any type, which `names` replaces with integers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn numbered_registers(&self, names: &mut Placeholders) -> Option<History> {
+        self.registers_by(&mut |name| names.number(name))
+    }
+
+    fn registers_by(&self, number: registers::Numbering<'_>) -> Option<History> {
         let Content::Calls(calls) = &self.content else {
             return None;
         };
-        let mut history = to_registers(calls)?;
+        let mut history = registers::convert(calls, number)?;
         for (op, version) in history.ops.iter_mut().zip(&self.versions_of_calls) {
             op.version = *version;
         }
@@ -250,7 +270,7 @@ pub fn read_from(mut input: impl Read, format: Option<Format>, name: &str) -> Re
 }
 
 /// Like [`read_from`], but without Jepsen's conventions for operations with known names: no key is taken out of a
-/// value, and no completion changes an argument or an outcome. Only successful calls have a result. This suits models
+/// value, no name is lowercased, and no completion changes an argument or an outcome. Only successful calls have a result. This suits models
 /// that are not built in.
 ///
 /// # Errors
@@ -311,6 +331,7 @@ fn read_any(
             notes: Vec::new(),
             lines: Vec::new(),
             versions_of_calls: Vec::new(),
+            recorded_ns: Vec::new(),
             marks: Marks::default(),
         });
     }
@@ -334,6 +355,10 @@ struct Collector {
     builder: CallsBuilder,
     names: Names,
     lines: Vec<u32>,
+    recorded_ns: Vec<u64>,
+    /// Whether a completion has an earlier time than a preceding event. An invocation may be stamped long before it is
+    /// logged, which contradicts nothing.
+    is_disordered: bool,
     warnings: Vec<Warning>,
     /// See [`Calls::failed_cas_answers`].
     failed_cas_answers: bool,
@@ -346,7 +371,9 @@ impl Collector {
     /// Takes the op that ends on `line`.
     fn take(&mut self, fields: Fields, line: u64) -> Result<(), (u64, Problem)> {
         let marks = (fields.is_final, fields.seeks_to_beginning);
-        let event = fields.event().map_err(|why| (line, Problem::Shape(why)))?;
+        let event = fields
+            .event_for(self.is_verbatim)
+            .map_err(|why| (line, Problem::Shape(why)))?;
         self.push_marked(event, line, marks)
     }
 
@@ -364,9 +391,16 @@ impl Collector {
             (event.f, is_final) = (self.names.of("read"), true);
         }
         self.marks.note(self.lines.len() as u64, is_final, seeks);
-        let room = self.lines.try_reserve(1).and_then(|()| self.builder.reserve());
+        let room = (self.lines.try_reserve(1))
+            .and_then(|()| self.recorded_ns.try_reserve(1))
+            .and_then(|()| self.builder.reserve());
         room.map_err(|_| (line, Problem::OutOfMemory))?;
         self.lines.push(u32::try_from(line).unwrap_or(u32::MAX));
+        self.recorded_ns.extend(event.time_ns);
+        let is_early = event
+            .time_ns
+            .is_some_and(|time_ns| time_ns < self.builder.latest_ns());
+        self.is_disordered |= is_early && event.outcome.is_some();
         let pushed = self.builder.push(event);
         pushed.map_err(|(event, error)| (self.line_of(event), Problem::Call(error)))
     }
@@ -408,6 +442,10 @@ impl Collector {
         self.warnings
             .extend(overtaken.map(|line| Warning::Overtaken { line }));
         self.marks.note_shift(self.builder.shift_ns());
+        // Without invocations, neither order constrains the operations of different processes.
+        if !self.is_disordered || self.builder.has_no_invocations() {
+            self.recorded_ns = Vec::new();
+        }
         let mut notes = Vec::new();
         if self.builder.has_no_invocations() {
             let note = "the history has no invocations: only ops of the same process are ordered";
@@ -425,9 +463,6 @@ impl Collector {
                             lost write; invoke it with its value";
                 notes.push(note.to_owned());
             }
-        }
-        if !self.is_verbatim && calls.calls.iter().any(complete::has_unchecked_result) {
-            notes.push("the results of its updates are not checked; only reads are".to_owned());
         }
         if !self.is_verbatim
             && ordered_drains(&calls.calls)
@@ -457,6 +492,7 @@ impl Collector {
             notes,
             lines: self.lines,
             versions_of_calls: versions,
+            recorded_ns: self.recorded_ns,
             marks: self.marks,
         })
     }

@@ -90,6 +90,7 @@ fn imported(format: Format, calls: Calls) -> Result<Imported, Failed> {
         notes: Vec::new(),
         lines: Vec::new(),
         versions_of_calls: Vec::new(),
+        recorded_ns: Vec::new(),
         marks: Marks::default(),
     })
 }

@@ -187,8 +187,8 @@ impl fmt::Display for Warning {
             Self::Overtaken { line } => {
                 write!(
                     f,
-                    "the time on line {line} is earlier than a previous one; events are processed in file \
-                     order"
+                    "the time on line {line} is earlier than a previous one; the timestamps do not follow the \
+                     order of the file"
                 )
             }
         }

@@ -481,17 +481,6 @@ fn an_addition_is_filled_in_without_a_read_of_the_whole_set() {
 }
 
 #[test]
-fn an_unchecked_result_of_an_increment_has_a_note() {
-    let notes = |result| {
-        read(&ops(&[("increment", "2", result)]), Format::JepsenEdn)
-            .unwrap()
-            .notes
-            .len()
-    };
-    assert_eq!((notes("2"), notes("nil"), notes("7")), (0, 0, 1));
-}
-
-#[test]
 fn an_update_that_returns_false_does_not_count_as_applied() {
     for (result, is_rejected) in [("false", true), ("true", false)] {
         let options = Options::default();
@@ -504,15 +493,4 @@ fn an_update_that_returns_false_does_not_count_as_applied() {
         let checked = check_rule(&rows, &Marks::default(), "adya-g2".parse().unwrap(), &options);
         assert_eq!(checked.is_err(), is_rejected);
     }
-}
-
-#[test]
-fn an_unchecked_result_of_a_set_update_has_a_note() {
-    let notes = |result| {
-        read(&ops(&[("remove", "2", result)]), Format::JepsenEdn)
-            .unwrap()
-            .notes
-            .len()
-    };
-    assert_eq!(["2", "true"].map(notes), [0, 1]);
 }

@@ -105,7 +105,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
     let mut worst = Exit::Pass;
     let mut found = Vec::new();
     for file in &args.files {
-        let (mut read, mut verdicts) = (None, Vec::new());
+        let (mut read, mut verdicts) = (Vec::new(), Vec::new());
         for (args, model) in each.iter().zip(&models) {
             let exit = match check_file(file, *model, args, &mut read) {
                 Ok(checked) => {
@@ -116,7 +116,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
                     } else {
                         prose(report, args.explain)
                     });
-                    exit(report.verdict).worst(checked.write(file, read.as_ref(), args))
+                    exit(report.verdict).worst(checked.write(file, read.first(), args))
                 }
                 // One bad file does not keep the others from being judged.
                 Err(failure) => {
@@ -129,7 +129,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
                 }
             };
             worst = worst.worst(exit);
-            if verdicts.last() == Some(&None) && read.is_none() {
+            if verdicts.last() == Some(&None) && read.is_empty() {
                 break;
             }
         }
@@ -155,12 +155,13 @@ pub(super) fn exit(verdict: ClaimVerdict) -> Exit {
     }
 }
 
-/// `kept` holds what was read of the file, for the next model and for the HTML page.
+/// `kept` holds the history, for the next model and for the HTML page: in the order of the file, and then in the order of
+/// its timestamps if that differs.
 fn check_file(
     file: &Path,
     asked: Option<Consistency>,
     args: &CheckArgs,
-    kept: &mut Option<Imported>,
+    kept: &mut Vec<Imported>,
 ) -> Result<Checked> {
     if let Some(checked) = check_flat(file, asked, args).or_else(|| check_flat_registers(file, asked, args)) {
         return Ok(checked);
@@ -170,17 +171,20 @@ fn check_file(
         return Ok(checked);
     }
     let started = Instant::now();
-    let read = &*match kept {
-        Some(read) => read,
-        None => {
-            let model = check_claim::model_of(file, &args.by());
-            let mut read = history_file::read(file, args.format, model)?;
-            if !matches!(model, Some(Model::Custom(_))) {
-                calls::begin(&mut read, args.by.initial(), file)?;
-            }
-            kept.insert(read)
+    if kept.is_empty() {
+        let model = check_claim::model_of(file, &args.by());
+        let read = history_file::read(file, args.format, model)?;
+        let by_time = read.in_time_order();
+        let mut orders = Vec::from_iter([read].into_iter().chain(by_time));
+        for read in orders
+            .iter_mut()
+            .filter(|_| !matches!(model, Some(Model::Custom(_))))
+        {
+            calls::begin(read, args.by.initial(), file)?;
         }
-    };
+        *kept = orders;
+    }
+    let read = &kept[0];
     // The limit is for judging: a pipe may be slow.
     let needs_default = read.format.has_only_sessions() && args.by.consistency().is_none();
     let by = &match args.by().model() {
@@ -222,7 +226,10 @@ fn check_file(
             Some(judged) => judged,
             None => {
                 let consistency = asked.unwrap_or(Consistency::Linearizable);
-                let (model, judged) = calls::judge(read, calls, file, consistency, by)?;
+                let (model, mut judged) = calls::judge(read, calls, file, consistency, by)?;
+                if let Some(by_time) = kept.get(1) {
+                    judged = calls::in_both_orders(judged, by_time, file, consistency, by)?;
+                }
                 (model, rules::held_to(model, consistency.name(), by), judged)
             }
         },
@@ -463,9 +470,7 @@ pub(super) fn format_warnings(format: Format, consistency: &str, verdict: ClaimV
 pub(super) fn caveats(read: &Imported) -> String {
     let caveat = |warning: &Warning| match warning {
         Warning::CutOff { .. } => "; the last line is truncated and was not checked",
-        Warning::Overtaken { .. } => {
-            "; its timestamps are not monotonic, so only the order of events is used"
-        }
+        Warning::Overtaken { .. } => "; its timestamps are not monotonic",
     };
     read.warnings.iter().map(caveat).collect()
 }

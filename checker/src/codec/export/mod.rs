@@ -12,6 +12,7 @@ use std::io::{self, Write};
 
 pub use each_key::{KeyPart, each_key};
 pub use loss::Loss;
+pub use to_calls::to_calls;
 
 use super::{Content, Format, Imported};
 use crate::call::{Calls, Datum, Marks, short};
@@ -110,7 +111,7 @@ pub fn export(content: &Content, format: Format, sink: impl Write) -> Result<Vec
         }
         (Content::Native(parsed), _) => {
             let mut losses = loss::of_history(&parsed.history);
-            losses.extend(export_calls(&to_calls::to_calls(&parsed.history), format, sink)?);
+            losses.extend(export_calls(&to_calls(&parsed.history), format, sink)?);
             Ok(losses)
         }
         (Content::Calls(calls), _) => export_calls(calls, format, sink),
@@ -157,7 +158,8 @@ fn write_calls(
 
 fn to_native(calls: &Calls, sink: impl Write) -> Result<Vec<Loss>, ExportError> {
     let Some(history) = super::to_registers(calls) else {
-        let is_none = |call: &&crate::call::Call| super::registers::op(call, false).is_none();
+        let is_none =
+            |call: &&crate::call::Call| super::registers::op(call, false, &mut Datum::as_int).is_none();
         let at = calls.calls.iter().position(|call| is_none(&call)).unwrap_or(0);
         return Err(ExportError::NotRegisters {
             call: at,

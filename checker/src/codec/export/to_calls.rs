@@ -6,7 +6,8 @@ use crate::call::{Call, Calls, Datum};
 use crate::history::{Action, History, Op, Outcome, ProcessId, Value};
 
 /// Converts a register history to calls, without versions, nodes and read modes.
-pub(super) fn to_calls(history: &History) -> Calls {
+#[must_use]
+pub fn to_calls(history: &History) -> Calls {
     let value = |value: Value| Datum::Int(value.0);
     let mut processes = Processes::new(history);
     let call = |op: &Op| {

@@ -9,15 +9,18 @@ use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, DataModel, History, Op, Parsed, VersionScope};
-use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls, check_registers, expand_drains};
+use splitbrain_checker::model::{
+    BuiltIn, CallVerdict, RuleVerdict, check_calls, check_eventual, check_registers, expand_drains,
+};
 use splitbrain_isolation::{Isolation, Level, Order};
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::counterexample::{bad_call, counterexample};
 use super::explanation::Explanation;
-use super::registers::judge_registers;
+use super::registers::{check_named, judge_registers};
 use super::{
-    Certified, JudgeOptions, Judged, JudgedCalls, Left, flat, isolation, observations, rules, unversioned,
+    Certified, JudgeOptions, Judged, JudgedCalls, Left, flat, ignored, isolation, observations, rules,
+    weak_models,
 };
 use crate::config::rerun::quoted;
 use crate::failure::{Failure, Result};
@@ -102,20 +105,54 @@ pub fn judge(
     }
     note_injectors(calls, file);
     if calls.calls.is_empty() && !options.certifies() {
-        let reason = "there are no ops to check".to_owned();
-        return Ok((
-            model,
-            Judged {
-                reason,
-                ..Judged::empty(0, ClaimVerdict::Unknown)
-            },
-        ));
+        return Ok((model, Judged::unknown(0, "there are no ops to check")));
     }
-    let judged = match model {
-        Model::BuiltIn(model) => by_built_in(read, calls, file, model, consistency, options),
-        Model::Custom(checker) => rules::by_custom(read, calls, file, checker, options),
+    let mut judged = match model {
+        Model::BuiltIn(model) => by_built_in(read, calls, file, model, consistency, options)?,
+        Model::Custom(checker) => rules::by_custom(read, calls, file, checker, options)?,
     };
-    Ok((model, judged?))
+    if judged.verdict == ClaimVerdict::Valid && judged.warnings.is_empty() {
+        judged
+            .warnings
+            .extend(observations::of_calls(calls, model).map(str::to_owned));
+    }
+    Ok((model, judged))
+}
+
+/// The verdict on a history whose timestamps contradict the order of its file. `by_file` stands only if the history
+/// `by_time` has the same verdict.
+#[doc(hidden)]
+pub fn in_both_orders(
+    by_file: Judged,
+    by_time: &Imported,
+    file: &Path,
+    consistency: Consistency,
+    options: &JudgeOptions,
+) -> Result<Judged> {
+    let Content::Calls(calls) = &by_time.content else {
+        return Ok(by_file);
+    };
+    if by_file.verdict == ClaimVerdict::Unknown {
+        return Ok(by_file);
+    }
+    let (_, by_time) = judge(
+        by_time,
+        calls,
+        file,
+        consistency,
+        &options.with_certificate(false).renewed(),
+    )?;
+    let (order, other) = match (by_file.verdict, by_time.verdict) {
+        (one, other) if one == other => return Ok(by_file),
+        (ClaimVerdict::Invalid, _) => ("the file", &by_file),
+        _ => ("the timestamps", &by_time),
+    };
+    let why = format!(
+        "the verdict depends on whether the file or its timestamps order the events; sort them by `:time`, or remove \
+         `:time` if the file has the true order. In the order of {order}: {}",
+        other.reason
+    );
+    Ok(Judged::unknown(by_file.ops, &why))
 }
 
 fn by_built_in(
@@ -127,32 +164,22 @@ fn by_built_in(
     options: &JudgeOptions,
 ) -> Result<Judged> {
     let is_register = matches!(model, BuiltIn::Register | BuiltIn::CasRegister);
+    let bad = |bad| bad_call(read, file, &bad);
     if let Some(level) = options.level() {
         if is_register && level.isolation == Isolation::Causal && level.order == Order::Session {
-            return unversioned::by_level(read, calls, file, level, options);
+            return weak_models::by_level(calls, level, options).map_err(bad);
         }
         return isolation::judge(read, calls, file, model, level, options);
     }
     if let Some(judged) = rules::judge(read, calls, model, file, consistency, options)? {
         return Ok(judged);
     }
-    let is_unversioned = is_register && consistency != Consistency::Linearizable && read.versions.is_none();
-    if is_unversioned && let Some(judged) = unversioned::by_short_search(calls, consistency, options) {
-        return Ok(judged);
+    if is_register && consistency != Consistency::Linearizable {
+        return check_named(read, calls, consistency, options).map_err(bad);
     }
     if let Some(history) = registers(read, model) {
-        let mut judged = judge_registers(
-            &history,
-            read.versions.unwrap_or(VersionScope::None),
-            None,
-            None,
-            consistency,
-            // Without versions, this can only show that the history is linearizable or illegal.
-            &options.for_part(if is_unversioned { 4 } else { 1 }),
-        );
-        if is_unversioned && judged.verdict == ClaimVerdict::Unknown {
-            return unversioned::judge(read, calls, file, consistency, options);
-        }
+        let versions = read.versions.unwrap_or(VersionScope::None);
+        let mut judged = judge_registers(&history, versions, None, None, consistency, options);
         if let Some(found) = &mut judged.counterexample {
             found.untimed = !calls.has_times;
             if calls.calls.iter().all(|call| call.key.is_none()) {
@@ -160,23 +187,10 @@ fn by_built_in(
             }
         }
         let suggests_initial = || judged.verdict == ClaimVerdict::Invalid && flat::sees_unwritten(&history);
-        if consistency == Consistency::Linearizable && (calls.initial.is_some() || suggests_initial()) {
+        if suggests_initial() {
             tell_beginning(&mut judged, calls, model, options);
         }
         return Ok(judged);
-    }
-    if is_unversioned {
-        return unversioned::judge(read, calls, file, consistency, options);
-    }
-    // Plume's initial value comes from its format, not from --initial.
-    if let Some(initial) = &calls.initial
-        && consistency != Consistency::Linearizable
-        && !read.format.has_only_sessions()
-    {
-        return Err(Failure::Usage(format!(
-            "`{consistency}` is checked using versions, which start from nil; omit --initial {initial}, or \
-             check for `linearizable`"
-        )));
     }
     if consistency != Consistency::Linearizable {
         return Err(Failure::Usage(format!(
@@ -215,7 +229,7 @@ fn by_built_in(
     if matches!(report.verdict, CallVerdict::Valid(_)) && needs_session_order(read, model) {
         return isolation::judge(read, calls, file, model, Level::STRICT, options);
     }
-    let mut judged = of_calls(calls, model, &report.verdict, report.objects);
+    let mut judged = of_calls(calls, &report.verdict, report.objects);
     if let (CallVerdict::Unknown(_), Some(strict)) = (&report.verdict, &strict) {
         judged = strict.broken(calls).unwrap_or(judged);
     }
@@ -232,6 +246,28 @@ fn by_built_in(
             ..specific
         };
     }
+    if judged.verdict == ClaimVerdict::Valid {
+        // A linearization says nothing about what its model ignores.
+        if is_register && read.versions.is_some() {
+            let by_versions = check_named(read, calls, consistency, options).map_err(bad)?;
+            if by_versions.verdict != ClaimVerdict::Valid {
+                return Ok(by_versions);
+            }
+        } else if let Some(why) = ignored::contradiction(calls, model, &options.limits()) {
+            return Ok(Judged::unknown(judged.ops, &why));
+        }
+    }
+    if judged.verdict == ClaimVerdict::Invalid
+        && !options.is_of_run()
+        && converges(read, calls, model, options)
+    {
+        let advice = "; however, the updates do converge: if that is all the system promises, pass --consistency eventual";
+        judged.reason.push_str(advice);
+        judged
+            .counterexample
+            .iter_mut()
+            .for_each(|found| found.reason.push_str(advice));
+    }
     if options.certifies() {
         let certificate = model.certificate(calls, &report.verdict);
         judged.certificate = certificate
@@ -240,6 +276,12 @@ fn by_built_in(
     }
     tell_beginning(&mut judged, calls, model, options);
     Ok(judged)
+}
+
+/// Whether the history has final reads, and is eventually consistent.
+fn converges(read: &Imported, calls: &Calls, model: BuiltIn, options: &JudgeOptions) -> bool {
+    let check = || check_eventual(calls, read.marks(), model, &options.limits());
+    read.marks().has_finals() && check().is_ok_and(|report| report.verdict == RuleVerdict::Valid)
 }
 
 /// Whether a linearization may reorder the transactions of a process, because the history has no invocations. It then
@@ -326,15 +368,11 @@ pub fn registers(read: &Imported, model: BuiltIn) -> Option<History> {
         .filter(|history| is_register && !(model == BuiltIn::Register && has_cas(history)))
 }
 
-fn of_calls(calls: &Calls, model: BuiltIn, verdict: &CallVerdict, objects: usize) -> Judged {
+fn of_calls(calls: &Calls, verdict: &CallVerdict, objects: usize) -> Judged {
     let ops = calls.calls.len();
     let judged = Judged::empty(ops, ClaimVerdict::Unknown);
     match verdict {
         CallVerdict::Valid(_) => Judged {
-            warnings: observations::of_calls(calls, model.into())
-                .into_iter()
-                .map(str::to_owned)
-                .collect(),
             verdict: ClaimVerdict::Valid,
             reason: format!(
                 "held over {} on {}",

@@ -342,6 +342,20 @@ mod tests {
         );
     }
 
+    #[test]
+    fn a_session_claim_is_decided_without_versions() {
+        let mut history = history_with_stale_reads(OK_OPS_MIN);
+        history.ops.iter_mut().for_each(|op| op.version = None);
+        assert_eq!(verdicts(&judged(&history, "--claim session")), [Valid, Valid]);
+        // The writer misses its own write.
+        let last = history.ops.len() - 1;
+        history.ops[last].process = ProcessId(0);
+        let checked = judged(&history, "--claim session");
+        assert_eq!(verdicts(&checked), [Valid, Invalid]);
+        let shown = checked.counterexample.unwrap().ops;
+        assert_eq!(Vec::from_iter(shown.iter().map(|op| op.index)), [0, last as u64]);
+    }
+
     /// A write of 1 that takes long: `log` reads the 1 already, `lease` later still nil.
     fn history_with_a_long_write(reads: u64) -> History {
         let op = |process, action, mode, interval: (u64, u64), observed| Op {

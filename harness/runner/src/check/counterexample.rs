@@ -74,3 +74,23 @@ pub fn counterexample(calls: &Calls, found: &CallsCounterexample) -> Counterexam
         cycle: Vec::new(),
     }
 }
+
+/// The counterexample with the same operations as `found`, which is about a numbered form of `calls`.
+pub(super) fn of_same_ops(calls: &Calls, found: &Counterexample) -> Counterexample {
+    let culprit = found.ops.iter().find(|op| op.culprit).or(found.ops.last());
+    let positions = CallsCounterexample {
+        object: None,
+        culprit: culprit.map_or(0, |op| op.index as u32),
+        reason: found.reason.clone(),
+        calls: found.ops.iter().map(|op| op.index as u32).collect(),
+        minimal: true,
+        verified: false,
+        dead: Vec::new(),
+    };
+    let mut shown = counterexample(calls, &positions);
+    shown.model.clone_from(&found.model);
+    for (op, original) in shown.ops.iter_mut().zip(&found.ops) {
+        op.counts_as.clone_from(&original.counts_as);
+    }
+    shown
+}

@@ -34,6 +34,9 @@ pub struct Explanation {
     counts: BTreeMap<&'static str, u64>,
     #[serde(skip)]
     is_custom: bool,
+    /// The shape of a counterexample of compact registers, for failure signatures.
+    #[serde(skip)]
+    shape: Option<String>,
 }
 
 /// One step of the cycle, or a reason of one.
@@ -75,6 +78,10 @@ impl Explanation {
         self.class
     }
 
+    pub(super) fn shape(&self) -> Option<&str> {
+        self.shape.as_deref()
+    }
+
     /// Of a counterexample of registers.
     pub fn of_registers(history: &History, found: &Counterexample) -> Self {
         let step = |step: StepInWords| CycleStep {
@@ -108,6 +115,7 @@ impl Explanation {
             dead: dead.collect(),
             counts: BTreeMap::new(),
             is_custom: false,
+            shape: Some(found.shape()),
         }
     }
 
@@ -130,6 +138,7 @@ impl Explanation {
             dead: dead.collect(),
             counts: BTreeMap::new(),
             is_custom: false,
+            shape: None,
         }
     }
 
@@ -144,6 +153,7 @@ impl Explanation {
             dead: Vec::new(),
             counts: counts.into_iter().collect(),
             is_custom: false,
+            shape: None,
         }
     }
 

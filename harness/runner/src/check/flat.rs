@@ -12,7 +12,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, History, Outcome, VersionScope};
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::{Anomaly, Level, Report, Standing, check_transactions};
-use splitbrain_reports::results::Counterexample;
+use splitbrain_reports::results::{ClaimVerdict, Counterexample};
 
 use super::isolation::{judged_by, limits, shown};
 use super::memory::WithinRoom;
@@ -124,13 +124,18 @@ pub fn judge(txns: &Transactions, file: &Path, options: &JudgeOptions) -> Option
     if has_time && report.standing(level) == Some(Standing::Undecided) && !is_too_long(file) {
         return None;
     }
-    let judged = match held(txns, &report).filter(|_| asked.is_none()) {
+    let mut judged = match held(txns, &report).filter(|_| asked.is_none()) {
         Some(held) => held,
         None if is_last => judged_by(txns.len(), &report, level, |anomaly, reason| {
             counterexample(txns, anomaly, level, reason)
         }),
         None => return None,
     };
+    if judged.verdict == ClaimVerdict::Valid && judged.warnings.is_empty() {
+        judged
+            .warnings
+            .extend(observations::unless(has_reads(txns)).map(str::to_owned));
+    }
     if !txns.has_times() && txns.initial().is_none() {
         super::calls::note_no_times(file);
     }
@@ -146,6 +151,10 @@ fn is_too_long(file: &Path) -> bool {
 
 fn held(txns: &Transactions, report: &Report) -> Option<Judged> {
     let is_held = report.standing(Level::STRICT) == Some(Standing::Held);
+    is_held.then(|| isolation::held(txns.len(), report.groups, None))
+}
+
+fn has_reads(txns: &Transactions) -> bool {
     let reads = |at: u32| {
         let mut ops = txns.micro_ops(at).iter();
         ops.any(|op| !matches!(op.deed, Deed::Write | Deed::Append))
@@ -153,8 +162,7 @@ fn held(txns: &Transactions, report: &Report) -> Option<Judged> {
     let mut returned = (0..)
         .zip(txns.intervals())
         .filter(|(_, txn)| txn.outcome == Outcome::Ok);
-    let is_told = returned.any(|(at, _)| reads(at));
-    is_held.then(|| isolation::held(txns.len(), report.groups, observations::unless(is_told)))
+    returned.any(|(at, _)| reads(at))
 }
 
 /// What [`BuiltIn::suggested`] says of the same calls.

@@ -15,7 +15,7 @@ use splitbrain_isolation::{
 use splitbrain_reports::results::{ClaimVerdict, Counterexample, CycleStep};
 
 use super::counterexample::{bad_call, counterexample};
-use super::{Certified, JudgeOptions, Judged, observations, rules};
+use super::{Certified, JudgeOptions, Judged, rules};
 use crate::config::catalog;
 use crate::failure::{Failure, Result};
 use crate::workload::Model;
@@ -105,9 +105,11 @@ pub fn limits(options: &JudgeOptions) -> Options {
 /// The limits for describing a violation by the levels that held. No verdict depends on that search, and a few hundred
 /// transactions can make it exponential.
 pub(super) fn limits_of_description(options: &JudgeOptions, calls: &Calls) -> Options {
+    // A run stores the levels for comparisons, whereas `check` can be asked for any of them.
+    let per_txn = Duration::from_micros(if options.is_of_run() { 2_000 } else { 10 });
     let (limits, time) = (
         limits(options),
-        Duration::from_millis(5_000 + 2 * calls.calls.len() as u64),
+        Duration::from_secs(5) + per_txn * calls.calls.len() as u32,
     );
     Options {
         time_limit: Some(limits.time_limit.map_or(time, |limit| limit.min(time))),
@@ -251,7 +253,7 @@ pub(super) fn judged_by(
 }
 
 /// Whether transactions are strictly serializable, as far as their reads show it without a search.
-pub(crate) struct Strict(Report, BuiltIn);
+pub(crate) struct Strict(Report);
 
 impl Strict {
     /// `None` where nothing is known, or a witness is wanted, which needs a search.
@@ -261,17 +263,16 @@ impl Strict {
         }
         // The search, which comes next, needs time as well.
         let report = check_level(calls, Level::STRICT, &limits(&options.for_part(2)));
-        report.ok().map(|report| Self(report, model))
+        report.ok().map(Self)
     }
 
     /// That they are: then they are linearizable, which is the same of transactions.
     pub(crate) fn held(&self, calls: &Calls) -> Option<Judged> {
-        let Self(report, _) = self;
+        let Self(report) = self;
         if report.standing(Level::STRICT) != Some(Standing::Held) {
             return None;
         }
-        let warnings = observations::of_calls(calls, self.1.into()).or(report.unused.as_deref());
-        Some(held(calls.calls.len(), report.groups, warnings))
+        Some(held(calls.calls.len(), report.groups, report.unused.as_deref()))
     }
 
     /// That they are not, with a cycle in the place of what a search would show.
@@ -344,6 +345,9 @@ pub struct IsolationReport {
     /// The weakest that were broken.
     broken: Vec<&'static str>,
     anomalies: Vec<ShownAnomaly>,
+    /// Whether the search for the levels that held reached a limit.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    incomplete: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -375,7 +379,7 @@ impl IsolationReport {
             return Some(Self::strict());
         }
         // What the search takes may be more than this knows, such as a key that is a list here and a register there.
-        let report = check_levels(calls, &limits(options)).ok()?;
+        let report = check_levels(calls, &limits_of_description(options, calls)).ok()?;
         let is_known = |(_, standing): &(Level, Standing)| *standing != Standing::Undecided;
         report.levels.iter().any(is_known).then(|| Self::new(&report))
     }
@@ -387,6 +391,7 @@ impl IsolationReport {
             held: vec![Level::STRICT.name()],
             broken: Vec::new(),
             anomalies: Vec::new(),
+            incomplete: false,
         }
     }
 
@@ -403,6 +408,7 @@ impl IsolationReport {
             held: names(report.strongest_held()),
             broken: names(report.weakest_broken()),
             anomalies: report.anomalies.iter().map(anomaly).collect(),
+            incomplete: report.limit.is_some(),
         }
     }
 
@@ -424,6 +430,7 @@ impl IsolationReport {
                 names.join(", ")
             ));
         }
+        text.extend(self.incomplete.then_some(SEARCH_CUT_SHORT));
         let mut text = output::paragraph(&text, 2, width);
         for anomaly in self.anomalies.iter().filter(|_| explain) {
             text.push_str(&output::paragraph(&anomaly.in_words, 4, width));

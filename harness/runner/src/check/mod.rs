@@ -9,6 +9,9 @@ pub mod claims;
 pub mod counterexample;
 pub mod explanation;
 pub mod flat;
+mod ignored;
+#[cfg(test)]
+mod invariance;
 pub mod invariants;
 pub mod isolation;
 pub(crate) mod leases;
@@ -26,7 +29,7 @@ mod run_history;
 pub mod sessions;
 mod stable_latency;
 mod streamed;
-mod unversioned;
+mod weak_models;
 
 pub use crate::compat::rules::{lost, shared_versions};
 pub use calls::judge_calls;

@@ -43,6 +43,14 @@ pub enum Certified {
 }
 
 impl Judged {
+    /// The verdict `unknown` on so many ops.
+    pub(super) fn unknown(ops: usize, reason: &str) -> Self {
+        Self {
+            reason: reason.to_owned(),
+            ..Self::empty(ops, ClaimVerdict::Unknown)
+        }
+    }
+
     /// A verdict on so many ops, with nothing to say of it yet.
     #[must_use]
     pub fn empty(ops: usize, verdict: ClaimVerdict) -> Self {

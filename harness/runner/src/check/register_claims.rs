@@ -1,6 +1,7 @@
 //! Checks claims on the compact history of registers.
 
 use splitbrain_checker::consistency::{Consistency, Models};
+use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_checker::history::{Action, History};
 use splitbrain_checker::linearizable::Verdict;
 use splitbrain_checker::staleness::staleness;
@@ -9,9 +10,10 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 
 use super::anomaly_names::Naming;
 use super::claim_checker::{ClaimChecker, Context, Finding, TOO_FEW};
+use super::explanation::Explanation;
 use super::invariants::judge_numbering;
 use super::sessions::{clients_moved, is_reportable};
-use super::{JudgeOptions, results};
+use super::{JudgeOptions, registers, results};
 use crate::config::catalog;
 use crate::failure::Result;
 
@@ -55,20 +57,19 @@ impl ClaimChecker for RegisterClaims<'_> {
     fn check(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Result<Finding> {
         let (model, part) = (catalog::model(claim)?, self.part(modes));
         let naming = Naming::new(&self.ordered.history, self.ordered.versions, self.context.modes);
-        let checked = naming.name(self.models(&part, limits).check(model));
-        let (verdict, found) = (results::claim_verdict(&checked), checked.counterexample());
+        let versions = self.ordered.versions.unwrap_or_default();
+        // Each check of registers has the whole time limit.
+        let checked = registers::check(&part, versions, Some(&naming), None, model, &limits.renewed());
+        let explanation = checked.explanation.as_ref();
+        let class = explanation.and_then(|it| it.class()?.parse().ok());
+        let class = class.unwrap_or(AnomalyClass::SessionOrderViolation);
         Ok(Finding {
-            verdict,
-            reason: results::explain_shared_versions(
-                &self.ordered,
-                model,
-                verdict,
-                results::reason(&checked, &part),
-            ),
+            verdict: checked.verdict,
+            reason: results::explain_shared_versions(&self.ordered, model, checked.verdict, checked.reason),
             allowed: Vec::new(),
-            anomaly: found.map(|found| found.class.name().to_owned()),
-            shape: found.map(|found| found.shape()),
-            counterexample: found.map(|found| results::counterexample(found, "", model)),
+            anomaly: checked.counterexample.is_some().then(|| class.name().to_owned()),
+            shape: explanation.and_then(Explanation::shape).map(str::to_owned),
+            counterexample: checked.counterexample,
         })
     }
 
