@@ -1,22 +1,28 @@
 //! Checks that watchers received enough for a pass. A change may still arrive, so a missing one is not a violation.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::events::Received;
 use super::timeline::Timeline;
 use crate::call::{Call, Process};
+use crate::history::Outcome;
 use crate::model::rules::Findings;
 
 const NOT_DELIVERED: &str = "no watch returned the last acknowledged change; mark the last watches with `:final? true` to require that";
 
 #[derive(Default)]
 pub(super) struct Delivery {
-    /// The greatest acknowledged revision, and the greatest that a final watch returned.
+    /// The greatest acknowledged revision, and the greatest of a change that any watch and a final watch returned.
     pub(super) acknowledged: Option<i64>,
+    delivered: Option<i64>,
     finally_received: Option<i64>,
-    /// The revision at which each process would resume after its final watches. A process whose last one did not
-    /// succeed is absent, because another process may continue for it.
+    /// The least revision from which a watch began that was not cancelled.
+    earliest: Option<i64>,
+    /// The revision at which each process would resume after its final watches.
     resumes_at: BTreeMap<Process, i64>,
+    /// The processes that have watched, and those whose last final watch did not succeed. A new process continues for one of these.
+    watchers: BTreeSet<Process>,
+    interrupted: Vec<Process>,
     /// By the revision at which it would resume, each process whose last final watch advanced. A client that moves to
     /// another server continues there as a new process.
     advanced: BTreeMap<i64, Vec<Process>>,
@@ -25,21 +31,33 @@ pub(super) struct Delivery {
     /// The first and the last revision that each watch returned, and that each cancellation skipped.
     received: Vec<(i64, i64)>,
     skipped: Vec<(i64, i64)>,
+    /// The greatest revision at which a cancellation said that the store's history begins.
+    oldest: Option<i64>,
+    /// The number of updates that may have taken effect at an unknown revision.
+    pub(super) indeterminate: i64,
 }
 
 impl Delivery {
     pub(super) fn note_watch(&mut self, call: &Call, is_final: bool, received: Option<&Received>) {
-        let Some(received) = received else {
-            self.resumes_at.remove(&call.process);
-            return;
-        };
+        let is_new = self.watchers.insert(call.process.clone());
+        if is_final {
+            self.note_retry(call, is_new);
+        }
+        if received.is_none_or(|it| it.compacted.is_none()) {
+            self.earliest = self.earliest.into_iter().chain(call.argument.as_int()).min();
+        }
+        let Some(received) = received else { return };
+        let changes = received.changes.iter().map(|change| change.revision).max();
+        self.delivered = self.delivered.max(changes);
+        self.oldest = self
+            .oldest
+            .max(received.compacted.filter(|oldest| *oldest < i64::MAX));
         let last = received.last_revision();
         let next = last.map_or(received.from, |last| last.saturating_add(1));
         self.received.extend(last.map(|last| (received.from, last)));
         (self.skipped).extend(received.compacted.map(|oldest| (next, oldest.saturating_sub(1))));
         if is_final {
-            let changes = received.changes.iter().map(|change| change.revision);
-            self.finally_received = self.finally_received.max(changes.max());
+            self.finally_received = self.finally_received.max(changes);
             for earlier in self.advanced.remove(&received.from).unwrap_or_default() {
                 self.resumes_at.remove(&earlier);
             }
@@ -52,6 +70,21 @@ impl Delivery {
             }
             let resumes_at = self.resumes_at.entry(call.process.clone()).or_insert(next);
             *resumes_at = next.max(*resumes_at);
+        }
+    }
+
+    /// A final watch that did not succeed leaves its process behind, until it or a new process watches again.
+    fn note_retry(&mut self, call: &Call, is_new: bool) {
+        let from = call.argument.as_int();
+        if is_new && !self.interrupted.is_empty() {
+            let is_continued = |earlier: &Process| self.resumes_at.get(earlier).copied() == from;
+            let earlier = self.interrupted.iter().position(is_continued).unwrap_or(0);
+            self.resumes_at.remove(&self.interrupted.remove(earlier));
+        }
+        self.interrupted.retain(|process| *process != call.process);
+        if let Some(from) = from.filter(|_| call.outcome != Outcome::Ok) {
+            self.resumes_at.entry(call.process.clone()).or_insert(from);
+            self.interrupted.push(call.process.clone());
         }
     }
 
@@ -71,9 +104,12 @@ impl Delivery {
                 });
             }
         }
-        if !has_finals && self.received.iter().map(|(_, last)| *last).max() < self.acknowledged {
+        let reached = self.received.iter().map(|(_, last)| *last).max();
+        if !has_finals && reached < self.acknowledged {
             findings.warn(NOT_DELIVERED);
         }
+        let known = reached.max(self.acknowledged).max(self.compacted).unwrap_or(0);
+        let next = known.saturating_add(self.indeterminate + 1);
         self.received.sort_unstable();
         self.skipped.sort_unstable();
         let (mut is_received, mut is_skipped) = (membership(self.received), membership(self.skipped));
@@ -86,6 +122,17 @@ impl Delivery {
                      that no client requested; turn off automatic compaction"
                 )
             });
+        }
+        if let Some(oldest) = self.oldest.filter(|oldest| *oldest > next) {
+            findings.doubt(|| {
+                format!(
+                    "a watch was cancelled for a compaction at revision {oldest}, but no op shows a revision after \
+                     {known}; if other clients write to the store, record their updates"
+                )
+            });
+        }
+        if self.delivered.is_none() && self.earliest.is_some_and(|from| Some(from) <= self.acknowledged) {
+            findings.doubt(|| "no watch returned any change; watch until the changes arrive".to_owned());
         }
     }
 }

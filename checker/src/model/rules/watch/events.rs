@@ -3,6 +3,7 @@
 use rustc_hash::FxHashMap;
 
 use crate::call::{Call, Datum};
+use crate::codec::Placeholders;
 use crate::model::lower::{answer, int, wrong_value};
 
 /// The number that stands for a key.
@@ -16,7 +17,7 @@ pub(super) struct Change {
     pub(super) value: Option<i64>,
 }
 
-/// The result of a successful watch.
+/// The events that a watch returned.
 pub(super) struct Received {
     pub(super) from: i64,
     pub(super) changes: Vec<Change>,
@@ -35,11 +36,12 @@ impl Received {
     }
 }
 
-/// Numbers the keys, which may be of any type.
+/// Numbers the keys and values, which may be of any type.
 #[derive(Default)]
 pub(super) struct Keys {
     numbers: FxHashMap<Datum, Key>,
     names: Vec<Datum>,
+    values: Placeholders,
 }
 
 impl Keys {
@@ -54,7 +56,7 @@ impl Keys {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        3 * size_of_val(&self.names[..])
+        3 * size_of_val(&self.names[..]) + self.values.bytes()
     }
 
     /// A change as a verb phrase in the past tense.
@@ -62,7 +64,7 @@ impl Keys {
         let key = &self.names[key as usize];
         value.map_or_else(
             || format!("deleted {key}"),
-            |value| format!("put {value} under {key}"),
+            |value| format!("put {} under {key}", self.values.restore(&value.to_string())),
         )
     }
 
@@ -71,7 +73,11 @@ impl Keys {
         let [_, key, value] = triple(call, &call.argument)?;
         let value = match &*call.f {
             "delete" => None,
-            _ => Some(int(call, value)?),
+            _ => Some(
+                self.values
+                    .number(value)
+                    .ok_or_else(|| wrong_value(call, "a value other than nil", value))?,
+            ),
         };
         Ok((self.number(key), value))
     }
@@ -87,7 +93,7 @@ impl Keys {
         }
     }
 
-    /// The result of a `watch`, if it succeeded.
+    /// The events that a `watch` returned, whatever its outcome.
     pub(super) fn received(&mut self, call: &Call) -> Result<Option<Received>, String> {
         let from = int(call, &call.argument)?;
         if from == 0 {
@@ -97,9 +103,17 @@ impl Keys {
                     .to_owned(),
             );
         }
-        let Some(answer) = answer(call) else {
-            return Ok(None);
-        };
+        match answer(call) {
+            Some(events) => self.events(call, from, events).map(Some),
+            // The value of an unsuccessful watch may instead be its argument or its error.
+            None => Ok(call
+                .answer
+                .as_ref()
+                .and_then(|events| self.events(call, from, events).ok())),
+        }
+    }
+
+    fn events(&mut self, call: &Call, from: i64, answer: &Datum) -> Result<Received, String> {
         let events =
             (answer.elements()).ok_or_else(|| wrong_value(call, "a list of [revision key value]", answer))?;
         let mut received = Received {
@@ -120,7 +134,7 @@ impl Keys {
                 _ => received.changes.push(self.change(call, event)?),
             }
         }
-        Ok(Some(received))
+        Ok(received)
     }
 
     fn change(&mut self, call: &Call, event: &Datum) -> Result<Change, String> {
@@ -128,10 +142,7 @@ impl Keys {
         Ok(Change {
             revision: int(call, revision)?,
             key: self.number(key),
-            value: match value {
-                Datum::Nil => None,
-                _ => Some(int(call, value)?),
-            },
+            value: self.values.number(value),
         })
     }
 }

@@ -177,7 +177,7 @@ impl Watched {
                 let (key, value) = self.keys.requested(call)?;
                 match (call.outcome, self.keys.acknowledged(call)?) {
                     (Outcome::Fail, _) | (Outcome::Ok, None) => return Ok(()),
-                    (Outcome::Info, _) => {}
+                    (Outcome::Info, _) => self.delivery.indeterminate += 1,
                     (Outcome::Ok, Some(change)) => {
                         self.delivery.acknowledged = self.delivery.acknowledged.max(Some(change.revision));
                         self.note(whole.calls, change, at, findings);
