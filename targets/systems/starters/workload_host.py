@@ -19,10 +19,10 @@ import traceback
 from collections import OrderedDict, deque
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator
 from decimal import Decimal
-from enum import Enum
+from enum import Enum, EnumMeta
 from fractions import Fraction
 from random import Random
-from types import GeneratorType, ModuleType
+from types import CodeType, FunctionType, GeneratorType, ModuleType
 from typing import Any, NoReturn
 
 import splitbrain
@@ -121,6 +121,37 @@ def load(path: str) -> ModuleType:
     sys.path.insert(0, os.path.dirname(os.path.abspath(path)))
     spec.loader.exec_module(module)
     return module
+
+
+def constants(roots: list[Any]) -> set[Any]:
+    """The strings that these functions use, directly or through other definitions, and `UNKNOWN` if they use that."""
+    found: set[Any] = set()
+    seen: dict[int, Any] = {}
+    while roots:
+        item = roots.pop()
+        if id(item) in seen:
+            continue
+        seen[id(item)] = item
+        if isinstance(item, str) or item is UNKNOWN:
+            found.add(item)
+        elif isinstance(item, FunctionType):
+            codes, names = [item.__code__], set()
+            for code in codes:
+                codes += [it for it in code.co_consts if isinstance(it, CodeType)]
+                roots += code.co_consts
+                names |= set(code.co_names)
+            used = [item.__globals__.get(name) for name in names]
+            roots += used + [vars(it).get(name) for it in used if isinstance(it, ModuleType) for name in names]
+            roots += [item.__defaults__, getattr(item, "__wrapped__", None)]
+        elif isinstance(item, EnumMeta):
+            roots += [member.value for member in item.__members__.values()]  # type: ignore[var-annotated]
+        elif isinstance(item, (type, dict)):
+            roots += (item if isinstance(item, dict) else vars(item)).items()
+        elif isinstance(item, (tuple, list, set, frozenset, deque)):
+            roots += item
+        elif dataclasses.is_dataclass(item):
+            roots += [getattr(item, field.name) for field in dataclasses.fields(item)]
+    return found
 
 
 def explain(error: BaseException) -> str:
@@ -307,6 +338,13 @@ class Model:
         self.partitions: dict[Any, str] = {}
         # Whether two equal states have differed in the order of a dictionary, and whether `step` depends on that order.
         self.has_merged = self.is_ordered = False
+        self.constants = constants([getattr(workload, name, None) for name in ("step", "partition", "check")])
+
+    def decoded(self, op: Message) -> Message:
+        """The operation with the name that the model uses. Earlier releases lowercased names, as exports still do."""
+        name = op["f"]
+        spellings = (it for it in (name, name.lower(), name.upper()) if it in self.constants)
+        return {**with_decimals(op), "f": next(spellings, name)}
 
     def describe(self) -> Message:
         defined = {name for name in vars(self.workload) if callable(getattr(self.workload, name))}
@@ -359,10 +397,17 @@ class Model:
         return {"f": op[0], "value": op[1]}
 
     def partition(self, ops: list[Message]) -> Message:
-        partition, ops = self.workload.partition, list(map(with_decimals, ops))
+        partition, ops = self.workload.partition, list(map(self.decoded, ops))
         keys = [partition(model_op(op)) for op in ops]
         if keys != [partition(model_op(op)) for op in ops]:
             raise misuse(partition, "it is not deterministic; make the key depend only on the operation")
+        are_pairs = all("key" not in op and isinstance(op["value"], list) and len(op["value"]) == 2 for op in ops)
+        if are_pairs and all(key is None for key in keys) and any(op["value"][0] != ops[0]["value"][0] for op in ops):
+            raise misuse(
+                partition,
+                "it returned None for every operation, and each value is a pair, as in `jepsen.independent`; take the "
+                "key from `op.value[0]` and the value from `op.value[1]`, or record a `:key`",
+            )
         return {"keys": [self.partitions.setdefault(identity(key, False), str(len(self.partitions))) for key in keys]}
 
     def initial(self) -> Message:
@@ -402,7 +447,7 @@ class Model:
 
     def step(self, state: str, op: Message) -> Message:
         recorded = from_typed(op["typed_result"], RecordedSet) if "typed_result" in op else op.get("result")
-        op = with_decimals(op)
+        op = self.decoded(op)
         step, (before, twins), call = self.workload.step, self.states[state], model_op(op)
         arguments = repr((before, op))
         outcomes = self.outcomes(before, call)
@@ -426,6 +471,10 @@ class Model:
             return self.forget_states()
         return {
             "outcomes": named,
+            # A model that never mentions `UNKNOWN` treats it as an ordinary value.
+            "guessed": "result" not in op
+            and UNKNOWN not in self.constants
+            and any(new is not before and UNKNOWN in constants([new]) for new, _ in outcomes),
             "matches": ["result" not in op or is_recorded_as(result, recorded) for _, result in outcomes],
         }
 
@@ -434,7 +483,7 @@ class Model:
         return {"restart": "states"}
 
     def check(self, history: list[Message]) -> Message:
-        history = list(map(with_decimals, history))
+        history = list(map(self.decoded, history))
         check, ops = self.workload.check, tuple(Op(**op, position=index) for index, op in enumerate(history))
         arguments, started = repr(history), time.monotonic()
         violation = self.violation(ops)

@@ -154,9 +154,14 @@ pub(crate) fn model_at(path: &str) -> Option<Model> {
     Some(Model::Custom(Box::leak(Box::new(program))))
 }
 
+/// Whether `f` is one of the `reads`. A Python model may spell a name in another case than the history.
+fn is_read(reads: &BTreeSet<String>, f: &str) -> bool {
+    reads.iter().any(|read| read.eq_ignore_ascii_case(f))
+}
+
 /// The effect of the operation `f`. Without any declared reads, every operation may be one.
 fn effect(reads: &BTreeSet<String>, f: &str) -> Effect {
-    match reads.contains(f) {
+    match is_read(reads, f) {
         true => Effect::Reads,
         false if reads.is_empty() => Effect::Both,
         false => Effect::Writes,

@@ -121,9 +121,11 @@ impl Session {
         deadline: Option<Instant>,
     ) -> Result<Verdict, Stop> {
         let mut result = Ok(Verdict::Valid);
+        self.transitions.begin(calls, &self.process.description.reads);
         for part in self.partition(calls, deadline)? {
             if self.transitions.bytes > RETAINED_BYTES_MAX {
                 *self = Self::start(&self.launch).map_err(Stop::Error)?;
+                self.transitions.begin(calls, &self.process.description.reads);
             }
             match self.search(calls, &part, limits, deadline) {
                 Ok(Verdict::Valid) => {}

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use serde_json::Value;
 use splitbrain_checker::call::Call;
+use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{BadCall, Model, ModelVerdict, TimedOp, check_model};
 use splitbrain_clock::real;
@@ -15,7 +16,7 @@ use splitbrain_clock::real;
 use super::json::{self, Op};
 use super::model::Stop;
 use super::process::{NoResponse, Process};
-use crate::workload::checker::Verdict;
+use crate::workload::checker::{Verdict, describe};
 
 /// What a state or a transition costs in both processes, besides its text.
 const ENTRY_BYTES: usize = 200;
@@ -57,6 +58,10 @@ pub(super) struct Transitions {
     pub(super) bytes: usize,
     /// Whether operations include their process. Without it, those of different processes share their transitions.
     has_processes: bool,
+    /// The updates that have no result, because each completes with its own argument, as is usual in Jepsen.
+    without_result: BTreeSet<Arc<str>>,
+    /// The operations after which a state contained an unknown result.
+    guessed: BTreeSet<u32>,
 }
 
 /// Why the program's earlier responses no longer apply.
@@ -73,8 +78,23 @@ impl Transitions {
     pub(super) fn restart(&mut self, cause: Restart) {
         *self = Self {
             has_processes: self.has_processes || cause == Restart::Process,
+            without_result: std::mem::take(&mut self.without_result),
             ..Self::default()
         };
+    }
+
+    /// Prepares for a history, whose read-only operations are `reads`.
+    pub(super) fn begin(&mut self, calls: &[Call], reads: &BTreeSet<String>) {
+        let updates = calls
+            .iter()
+            .filter(|call| call.outcome == Outcome::Ok && !super::is_read(reads, &call.f));
+        let (repeating, others): (Vec<&Call>, Vec<&Call>) =
+            updates.partition(|call| call.answer.as_ref() == Some(&call.argument));
+        let mut names = BTreeSet::from_iter(repeating.iter().map(|call| Arc::clone(&call.f)));
+        others.iter().for_each(|call| _ = names.remove(&call.f));
+        if std::mem::replace(&mut self.without_result, names) != self.without_result {
+            self.successors.clear();
+        }
     }
 }
 
@@ -123,7 +143,7 @@ impl<'a> Search<'a> {
                 .number(&json::text(&Op::new(call, transitions.has_processes)));
             about
                 .entry(op)
-                .or_insert((position, process.description.reads.contains(&*call.f)));
+                .or_insert((position, super::is_read(&process.description.reads, &call.f)));
             ops.push(TimedOp {
                 op,
                 start_ns: call.invoked_ns,
@@ -161,6 +181,9 @@ impl<'a> Search<'a> {
             ModelVerdict::Disagreement => Ok(Verdict::Unknown(
                 "two algorithms disagree; please report this with the history".to_owned(),
             )),
+            ModelVerdict::NotLinearizable(stuck) if self.guess_before(stuck.culprit).is_some() => Ok(
+                Verdict::Unknown(self.guess_before(stuck.culprit).unwrap_or_default()),
+            ),
             ModelVerdict::NotLinearizable(mut stuck) => {
                 let earliest = Instant::now() + real(EXPLANATION_TIME);
                 (self.deadline, self.bytes_max) = (self.deadline.map(|it| it.max(earliest)), usize::MAX);
@@ -183,6 +206,22 @@ impl<'a> Search<'a> {
             None | Some(Stop::Limit) => (result, false),
             Some(stop) => (Err(stop), false),
         }
+    }
+
+    /// Why a violation at `culprit` may be false: the model stored the unknown result of an earlier operation.
+    fn guess_before(&self, culprit: u32) -> Option<String> {
+        let (end_ns, program) = (self.ops[culprit as usize].end_ns?, self.program.borrow());
+        let is_guessed = |it: &TimedOp<u32>| it.start_ns <= end_ns && program.1.guessed.contains(&it.op);
+        let [guessed, culprit] =
+            [self.ops.iter().position(is_guessed)?, culprit as usize].map(|at| self.calls[at].1);
+        Some(format!(
+            "no linearization explains process {}'s {}, but the model stored the unknown result of process {}'s {} in \
+             its state; if `op.result is UNKNOWN`, yield each possible outcome",
+            culprit.process,
+            describe(culprit),
+            guessed.process,
+            describe(guessed)
+        ))
     }
 
     /// The search omits the reads of unknown outcome. If one of them is really an update, a violation may be false.
@@ -255,6 +294,8 @@ impl<'a> Search<'a> {
             #[serde(default)]
             matches: Vec<bool>,
             restart: Option<Restart>,
+            #[serde(default)]
+            guessed: bool,
         }
         let (process, known) = &mut *self.program.borrow_mut();
         if known.bytes > self.bytes_max || self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
@@ -279,6 +320,7 @@ impl<'a> Search<'a> {
                 ));
             }
         };
+        known.guessed.extend(stepped.guessed.then_some(number));
         let (mut successors, mut matches) = (Vec::new(), stepped.matches.into_iter());
         for (next, result) in outcomes {
             let (text, count) = (next.to_string(), known.states.texts.len());
@@ -294,7 +336,8 @@ impl<'a> Search<'a> {
                     observed.is_none_or(|it| serde_json::to_value(it).is_ok_and(|it| is_same(&result, &it)))
                 }
             };
-            successors.push((next, result, is_observed));
+            let has_no_result = result.is_null() && known.without_result.contains(&call.f);
+            successors.push((next, result, is_observed || has_no_result));
         }
         Ok(successors)
     }
