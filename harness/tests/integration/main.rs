@@ -9,6 +9,7 @@ mod docs;
 mod e2e;
 mod fetch;
 mod host_checks;
+mod ignored_evidence;
 mod isolation;
 mod known_bugs;
 mod pages_and_exports;
