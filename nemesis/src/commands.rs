@@ -34,6 +34,11 @@ pub trait FaultCommands: Sync {
     /// If the command cannot determine that.
     fn is_in_effect(&self, target: &Target) -> Result<bool, String>;
 
+    /// Whether the last [`is_in_effect`](Self::is_in_effect) found that the fault had applied to no packet.
+    fn found_no_traffic(&self, _target: &Target) -> bool {
+        false
+    }
+
     /// Heals the fault, and confirms that it has ended. It does nothing if the fault is healed already.
     ///
     /// # Errors

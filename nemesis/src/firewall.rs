@@ -121,7 +121,7 @@ impl Treatment {
 /// The packet counters for one peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Count {
-    /// The packets received. Only `DropShare` counts them.
+    /// The packets that `DropShare` or `Classify` applied to.
     pub seen: u64,
     /// The packets from the peer that were dropped or reset.
     pub dropped: u64,
@@ -409,7 +409,7 @@ fn parse_counters(saved: &str, chain: &str) -> BTreeMap<Ipv4Addr, Count> {
         match (stops, is_source) {
             (true, true) => count.dropped += packets,
             (true, false) => count.dropped_to += packets,
-            (false, _) if !rest.contains(" -j ") => count.seen += packets,
+            (false, _) if !rest.contains(" -j ") || rest.contains(" -j CLASSIFY") => count.seen += packets,
             (false, _) => {}
         }
     }

@@ -123,7 +123,7 @@ fn scheduled(results: &RunResults) -> usize {
 }
 
 fn proven(results: &RunResults) -> usize {
-    results.faults.iter().filter(|fault| fault.proven).count()
+    results.faults.iter().filter(|fault| fault.took_effect()).count()
 }
 
 /// A verdict with its glyph, since colour alone does not reach everybody.

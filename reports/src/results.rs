@@ -174,8 +174,11 @@ pub struct FaultRecord {
     pub stop_asked_ns: Option<u64>,
     /// When the last of it was healed.
     pub stop_ns: Option<u64>,
-    /// Whether its effect was proven.
+    /// Whether its injection and its healing were confirmed.
     pub proven: bool,
+    /// Why it affected none of the system's own traffic, processes or files, if it did not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub no_effect: Option<String>,
     /// The evidence, a sentence each: "n1 dropped 131 packets from n2".
     pub evidence: Vec<String>,
     /// The event at which it was injected, as a clause: "after it synced `wal`".
@@ -203,6 +206,12 @@ pub struct FaultRecord {
 }
 
 impl FaultRecord {
+    /// Whether it was confirmed, and affected the system.
+    #[must_use]
+    pub fn took_effect(&self) -> bool {
+        self.proven && self.no_effect.is_none()
+    }
+
     /// The time in which certainly all of it was in force, on the history's clock. One that was never healed lasts for
     /// ever.
     #[must_use]

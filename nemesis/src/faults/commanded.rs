@@ -7,7 +7,7 @@
 use super::action::Action;
 use super::aim::Aim;
 use super::partition::Partition;
-use super::{Arena, Evidence, Fault, FaultError, parallel};
+use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::commands::{FaultCommands, Target};
 use crate::firewall::Treatment;
 use crate::node::{Node, names};
@@ -18,6 +18,7 @@ pub(crate) struct Commanded {
     targets: Vec<Target>,
     /// How the targets were chosen.
     choice: Evidence,
+    has_traffic: bool,
 }
 
 fn commands(arena: Arena<'_>) -> Result<&dyn FaultCommands, FaultError> {
@@ -39,6 +40,7 @@ impl Commanded {
             scheduled: scheduled.clone(),
             targets: Vec::new(),
             choice: Evidence::default(),
+            has_traffic: false,
         }
     }
 
@@ -86,6 +88,10 @@ impl Commanded {
 }
 
 impl Fault for Commanded {
+    fn take_effects(&mut self) -> Effects {
+        Effects::of_traffic(self.has_traffic)
+    }
+
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let (nodes, commands) = (self.choose(arena)?, commands(arena)?);
         self.for_each(|target| commands.inject(target)).map(|_| nodes)
@@ -94,6 +100,7 @@ impl Fault for Commanded {
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let (mut evidence, commands) = (self.choice.clone(), commands(arena)?);
         let confirmed = self.for_each(|target| commands.is_in_effect(target))?;
+        self.has_traffic = !self.targets.iter().all(|it| commands.found_no_traffic(it));
         for (target, is_in_effect) in self.targets.iter().zip(confirmed) {
             let not = if is_in_effect { "" } else { " not" };
             evidence.add(

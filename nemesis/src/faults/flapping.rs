@@ -15,7 +15,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::partition::{evidence_of_healing, probe};
 use super::treated::Treated;
-use super::{Arena, Evidence, Fault, FaultError, workloads};
+use super::{Arena, Effects, Evidence, Fault, FaultError, workloads};
 use crate::conductor::StopRequest;
 use crate::firewall::{Firewall, Treatment};
 use crate::grudge::{Grudge, flapping_links};
@@ -35,6 +35,7 @@ pub(super) struct Flapping {
     links: Option<Links>,
     /// The thread's error, if any.
     failed: Result<(), FaultError>,
+    has_traffic: bool,
 }
 
 /// The result of the thread: the links, and its error, if any.
@@ -59,6 +60,8 @@ struct Seen {
     passed: BTreeSet<(Endpoint, Endpoint)>,
     /// `(from, to)` if a probe was delivered while the link was down.
     leaked: BTreeSet<(Node, Node)>,
+    /// Whether more packets than the probes were dropped.
+    has_traffic: bool,
 }
 
 impl Flapping {
@@ -69,6 +72,7 @@ impl Flapping {
             worker: None,
             links: None,
             failed: Ok(()),
+            has_traffic: false,
         }
     }
 
@@ -85,6 +89,10 @@ impl Flapping {
 }
 
 impl Fault for Flapping {
+    fn take_effects(&mut self) -> Effects {
+        Effects::of_traffic(self.has_traffic)
+    }
+
     fn set_up(&mut self, _arena: Arena<'_>) -> Result<(), FaultError> {
         Ok(Firewall::find().map(|_| ())?)
     }
@@ -131,7 +139,7 @@ impl Fault for Flapping {
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         // Observations from before the healing must not confirm a later injection.
-        self.links = None;
+        self.has_traffic = self.links.take().is_some_and(|links| links.seen.has_traffic);
         evidence_of_healing(arena, Channel::Cuts, "all nodes")
     }
 }
@@ -163,6 +171,8 @@ impl Links {
         // Reading the counters took longer than a delivery, so any missing datagram was dropped.
         round.receive().map_err(FaultError::Probe)?;
         let seen = &mut self.seen;
+        let dropped: u64 = counts.values().map(|count| count.dropped).sum();
+        seen.has_traffic |= dropped > seen.grudge.pairs().count() as u64;
         for (by, from) in seen.grudge.pairs() {
             let count = counts.get(&(by, network.address(from)));
             if count.is_some_and(|count| count.dropped > 0) {

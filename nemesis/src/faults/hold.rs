@@ -12,7 +12,7 @@ use splitbrain_clock::real;
 
 use super::aim::Aim;
 use super::partition::probe;
-use super::{Arena, Evidence, Fault, FaultError, parallel};
+use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::events::{Connections, Flow, Packet};
 use crate::network::{Channel, Endpoint};
 use crate::node::{Node, NodeSet};
@@ -37,6 +37,7 @@ pub(super) struct Hold {
     aim: Aim,
     nodes: Vec<Node>,
     links: Vec<(Node, Node)>,
+    has_traffic: bool,
 }
 
 impl Hold {
@@ -52,6 +53,7 @@ impl Hold {
             aim: Aim::new(set, scheduled),
             nodes: Vec::new(),
             links: Vec::new(),
+            has_traffic: false,
         }
     }
 
@@ -68,6 +70,10 @@ impl Hold {
 }
 
 impl Fault for Hold {
+    fn take_effects(&mut self) -> Effects {
+        Effects::of_traffic(self.has_traffic)
+    }
+
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let (events, all) = (arena.network.events(), arena.network.nodes());
         self.nodes = self.aim.choose(arena, |_, _| true)?;
@@ -112,6 +118,7 @@ impl Fault for Hold {
             .map(|(from, to)| format!("from {from} to {to}"))
             .collect();
         let (mut evidence, links) = (Evidence::default(), links.join(", "));
+        self.has_traffic = held().0 > 0;
         match held() {
             (0, 0) => evidence.add(false, "no packet was held, not even a probe".to_owned()),
             (0, _) => evidence.add(

@@ -12,7 +12,7 @@ use splitbrain_clock::real;
 
 use super::aim::{choose_links, instead_of_leader};
 use super::sightings::{Sightings, Way};
-use super::{Arena, Evidence, Fault, FaultError, parallel};
+use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::firewall::Firewall;
 use crate::impair::{Effect, Spread};
 use crate::network::{Endpoint, Namespace, Network};
@@ -55,6 +55,7 @@ pub(super) struct Impaired {
     /// The number of datagrams that each node had rejected before the fault.
     refused: BTreeMap<Node, u64>,
     in_force: bool,
+    has_traffic: bool,
 }
 
 impl Impaired {
@@ -67,6 +68,7 @@ impl Impaired {
             plan: Vec::new(),
             refused: BTreeMap::new(),
             in_force: false,
+            has_traffic: false,
         }
     }
 
@@ -145,6 +147,10 @@ impl Impaired {
 }
 
 impl Fault for Impaired {
+    fn take_effects(&mut self) -> Effects {
+        Effects::of_traffic(self.has_traffic)
+    }
+
     fn set_up(&mut self, _arena: Arena<'_>) -> Result<(), FaultError> {
         Ok(Firewall::find().map(|_| ())?)
     }
@@ -176,6 +182,9 @@ impl Fault for Impaired {
             evidence.add(false, "no link is impaired".to_owned());
             return Ok(evidence);
         }
+        // No probe has been sent yet.
+        let has_traffic = |host| arena.network.impairer(host).has_traffic(self.effect.channel());
+        self.has_traffic = arena.network.hosts().into_iter().any(has_traffic);
         let mut sightings = Sightings::new(self.effect);
         let batch = self.batch(ways.len());
         let damaging = matches!(self.effect, Effect::Corrupt(_));

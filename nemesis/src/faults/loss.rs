@@ -17,7 +17,7 @@ use splitbrain_clock::real;
 
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::treated::Treated;
-use super::{Arena, Evidence, Fault, FaultError};
+use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::firewall::{Count, Firewall, Treatment};
 use crate::network::{Channel, Endpoint, Network};
 use crate::node::Node;
@@ -45,6 +45,7 @@ pub(super) struct Loss {
     /// The directions that lose packets.
     ways: BTreeSet<Way>,
     losses: Option<Treated>,
+    has_traffic: bool,
 }
 
 /// The outcome of the probes in one direction.
@@ -66,6 +67,7 @@ impl Loss {
             leaderless: false,
             ways: BTreeSet::new(),
             losses: None,
+            has_traffic: false,
         }
     }
 
@@ -100,6 +102,10 @@ impl Loss {
 }
 
 impl Fault for Loss {
+    fn take_effects(&mut self) -> Effects {
+        Effects::of_traffic(self.has_traffic)
+    }
+
     fn set_up(&mut self, _arena: Arena<'_>) -> Result<(), FaultError> {
         Ok(Firewall::find().map(|_| ())?)
     }
@@ -119,6 +125,9 @@ impl Fault for Loss {
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
+        if let Some(losses) = &self.losses {
+            self.has_traffic = losses.has_traffic(arena.network)?;
+        }
         let mut evidence = Evidence::default();
         let mut sent: BTreeMap<Way, Sent> = BTreeMap::new();
         let mut counts = BTreeMap::new();

@@ -180,6 +180,31 @@ pub struct Effects {
     pub has_failed_load: bool,
     /// The nodes with a program whose clock libfaketime could not skew.
     pub partly_skewed_nodes: Vec<Node>,
+    /// Whether the fault applied to none of the system's own packets.
+    pub found_no_traffic: bool,
+}
+
+impl Effects {
+    /// Why the fault affected only the probes that confirm it, if it did.
+    #[must_use]
+    pub fn why_ineffective(&self) -> Option<&'static str> {
+        if self.found_no_traffic {
+            Some("the system sent no packets over the affected links")
+        } else if self.disk_requests == Some(0) {
+            Some("the disks rejected or delayed no request of a node")
+        } else if self.has_failed_allocation == Some(false) && !self.has_failed_load {
+            Some("no node logged a failed allocation")
+        } else {
+            None
+        }
+    }
+
+    fn of_traffic(has_traffic: bool) -> Self {
+        Self {
+            found_no_traffic: !has_traffic,
+            ..Self::default()
+        }
+    }
 }
 
 /// Why a fault could not be started, observed or stopped: a failure of the harness or the host, never a finding.

@@ -20,7 +20,7 @@ use splitbrain_clock::real;
 
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::treated::Treated;
-use super::{Arena, Evidence, Fault, FaultError, workloads};
+use super::{Arena, Effects, Evidence, Fault, FaultError, workloads};
 use crate::firewall::{Firewall, Treatment};
 use crate::grudge::{Grudge, PartitionShape};
 use crate::network::{Channel, Endpoint, Network, ProbeRound};
@@ -33,6 +33,8 @@ const PROBE_PATIENCE: Duration = Duration::from_secs(1);
 /// The maximum number of probe rounds. The kernel can drop a datagram under memory pressure, or while another fault
 /// changes the link's queueing discipline.
 const PROBE_ROUNDS: usize = 3;
+
+type Drops = BTreeMap<(Node, Node), u64>;
 
 /// A partition.
 pub(super) struct Partition {
@@ -49,6 +51,7 @@ pub(super) struct Partition {
     /// Which nodes each workload was partitioned from.
     of_workloads: Vec<String>,
     drops: Option<Treated>,
+    has_traffic: bool,
 }
 
 impl Partition {
@@ -66,6 +69,7 @@ impl Partition {
             grudge: Grudge::default(),
             of_workloads: Vec::new(),
             drops: None,
+            has_traffic: false,
         }
     }
 
@@ -104,8 +108,8 @@ impl Partition {
         Ok(self.grudge.struck(arena.network.nodes()))
     }
 
-    /// How many packets were dropped, for each `(by, from)` with any.
-    fn count_drops(&self, arena: Arena<'_>) -> Result<BTreeMap<(Node, Node), u64>, FaultError> {
+    /// How many packets were dropped for each `(by, from)` with any, and in total. The total includes the links of workloads.
+    fn count_drops(&self, arena: Arena<'_>) -> Result<(Drops, u64), FaultError> {
         let counts = match &self.drops {
             Some(drops) => drops.counts(arena.network)?,
             None => BTreeMap::new(),
@@ -114,7 +118,7 @@ impl Partition {
             let count = counts.get(&(by, arena.network.address(from)))?;
             (count.dropped > 0).then_some(((by, from), count.dropped))
         });
-        Ok(dropped.collect())
+        Ok((dropped.collect(), counts.values().map(|it| it.dropped).sum()))
     }
 
     fn cuts(&self, from: Endpoint, to: Endpoint) -> bool {
@@ -126,6 +130,10 @@ impl Partition {
 }
 
 impl Fault for Partition {
+    fn take_effects(&mut self) -> Effects {
+        Effects::of_traffic(self.has_traffic)
+    }
+
     fn set_up(&mut self, _arena: Arena<'_>) -> Result<(), FaultError> {
         Ok(Firewall::find().map(|_| ())?)
     }
@@ -143,7 +151,9 @@ impl Fault for Partition {
             let (rounds, lost) = probe(arena.network, self.channel, |from, to| !self.cuts(from, to))?;
             probes.extend(rounds);
             missing = lost;
-            counts = self.count_drops(arena)?;
+            let total;
+            (counts, total) = self.count_drops(arena)?;
+            self.has_traffic = total > (probes.len() * self.grudge.pairs().count()) as u64;
             if !missing.is_empty() || self.grudge.pairs().all(|pair| counts.contains_key(&pair)) {
                 break;
             }

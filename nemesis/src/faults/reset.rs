@@ -16,7 +16,7 @@ use std::time::Duration;
 use splitbrain_clock::real;
 
 use super::partition::Partition;
-use super::{Arena, Evidence, Fault, FaultError};
+use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::firewall::Treatment;
 use crate::network::{Channel, Network};
 use crate::node::Node;
@@ -48,6 +48,10 @@ impl Reset {
 }
 
 impl Fault for Reset {
+    fn take_effects(&mut self) -> Effects {
+        self.cut.take_effects()
+    }
+
     fn set_up(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         self.cut.set_up(arena)
     }

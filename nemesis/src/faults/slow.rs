@@ -16,7 +16,7 @@ use splitbrain_clock::real;
 
 use super::aim::{choose_links, instead_of_leader};
 use super::treated::Treated;
-use super::{Arena, Evidence, Fault, FaultError, parallel};
+use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::firewall::Firewall;
 use crate::network::{Channel, Endpoint, NODE_LINK, ProbeRound};
 use crate::node::Node;
@@ -54,6 +54,7 @@ pub(super) struct Slow {
     classified: Option<Treated>,
     /// The nodes that have a bucket.
     limited: Vec<Node>,
+    has_traffic: bool,
 }
 
 /// The part of one endpoint's burst that arrived.
@@ -89,11 +90,16 @@ impl Slow {
             plan: Vec::new(),
             classified: None,
             limited: Vec::new(),
+            has_traffic: false,
         }
     }
 }
 
 impl Fault for Slow {
+    fn take_effects(&mut self) -> Effects {
+        Effects::of_traffic(self.has_traffic)
+    }
+
     fn set_up(&mut self, _arena: Arena<'_>) -> Result<(), FaultError> {
         Firewall::find()?;
         Ok(Shaper::find().map(|_| ())?)
@@ -126,6 +132,9 @@ impl Fault for Slow {
         if self.limited.is_empty() {
             evidence.add(false, "no link is slow".to_owned());
             return Ok(evidence);
+        }
+        if let Some(classified) = &self.classified {
+            self.has_traffic = classified.has_traffic(arena.network)?;
         }
         let mut seen: BTreeMap<Node, (Carried, Carried)> = BTreeMap::new();
         let mut waited = BTreeMap::new();

@@ -95,6 +95,11 @@ impl Treated {
         first_error.and_then(|()| self.publish(network, false))
     }
 
+    /// Whether the rules have seen a packet. Before the fault sends its probes, that is a packet of the system.
+    pub(super) fn has_traffic(&self, network: &Network) -> Result<bool, FaultError> {
+        Ok(self.counts(network)?.values().any(|count| count.seen > 0))
+    }
+
     /// What the rules of each node have counted, by peer.
     pub(super) fn counts(&self, network: &Network) -> Result<BTreeMap<(Node, Ipv4Addr), Count>, FaultError> {
         let results = parallel::for_each(&self.in_force, |node| {

@@ -203,6 +203,14 @@ impl Impairer {
         tally.copied().unwrap_or_default()
     }
 
+    /// Whether the effect that `channel` observes has applied to a packet.
+    pub(crate) fn has_traffic(&self, channel: Channel) -> bool {
+        let effects = lock(&self.effects);
+        effects
+            .iter()
+            .any(|it| it.effect.channel() == channel && !it.tallies.is_empty())
+    }
+
     /// Whether nothing is impaired.
     pub(crate) fn is_idle(&self) -> bool {
         (lock(&self.worker).is_none() || self.has_latency()) && lock(&self.effects).is_empty()

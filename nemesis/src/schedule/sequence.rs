@@ -9,8 +9,10 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng as _;
 
 use super::generate::{Bag, finish};
-use super::{FaultKind, FaultVariant, Intervals, Schedule, ScheduleError, ScheduledFault, UpgradeVariant};
-use crate::grudge::PartitionShape;
+use super::{
+    FaultKind, FaultVariant, HoldVariant, Intervals, Schedule, ScheduleError, ScheduledFault, UpgradeVariant,
+};
+use crate::grudge::{CutShape, PartitionShape};
 use crate::node::{Node, NodeSet};
 use crate::rng;
 
@@ -122,6 +124,22 @@ fn degrades(kind: FaultKind) -> bool {
         || matches!(kind, SlowCpu | SlowDisk | Traitor)
 }
 
+/// If a fault among `all` may select only unused links or nodes without files, a variant of its type that does not.
+fn wider_variant(fault: &ScheduledFault, all: &[ScheduledFault]) -> Option<FaultVariant> {
+    use FaultVariant::{Cut, Hold, Power, SlowDisk, TornWrite};
+    let wider = match fault.variant {
+        Cut(CutShape::Random | CutShape::Flapping) => Cut(CutShape::Reset),
+        Hold(hold) if hold.is_of_one_link() => Hold(HoldVariant::One),
+        Power(_) => Power(NodeSet::All),
+        TornWrite(_) => TornWrite(NodeSet::All),
+        SlowDisk(_) => SlowDisk(NodeSet::All),
+        _ => return None,
+    };
+    let spares_a_node =
+        |other: &ScheduledFault| other.alone && (other.start_ms..other.stop_ms).contains(&fault.start_ms);
+    (wider != fault.variant || all.iter().any(spares_a_node)).then_some(wider)
+}
+
 /// A fault without its times: its variant, the node that it names, and the range of its duration.
 #[derive(Clone, Copy)]
 struct Step(FaultVariant, Option<Node>, (u64, u64));
@@ -183,6 +201,18 @@ impl Builder<'_> {
         }
         while let Some(variant) = self.background.pop_back() {
             self.episode(Step(variant, None, TAKEOVER_MS), None);
+        }
+        // Each type needs an effect.
+        for kind in &self.sequence.kinds {
+            let all = &self.faults[first..];
+            let of_kind = all.iter().filter(|it| it.variant.kind() == *kind);
+            let wider: Option<Vec<_>> = of_kind.map(|it| wider_variant(it, all)).collect();
+            if let Some(variant) = wider.and_then(|mut all| all.pop())
+                && self.has_all_variants(*kind)
+                && kind.variants(self.sequence.count).contains(&variant)
+            {
+                self.episode(Step(variant, None, TAKEOVER_MS), None);
+            }
         }
     }
 
@@ -399,6 +429,25 @@ mod tests {
         assert_eq!(nodes(FaultVariant::Partition(PartitionShape::One), true), 3);
         assert_eq!(nodes(FaultVariant::Pause(NodeSet::Named), true), 3);
         assert_eq!(nodes(FaultVariant::Partition(PartitionShape::OneWay), false), 3);
+    }
+
+    #[test]
+    fn the_first_pass_has_a_fault_of_each_type_that_cannot_miss() {
+        use FaultKind::{Cut, Hold, Partition, Power, SlowDisk, TornWrite};
+        let kinds = [Partition, Cut, Hold, Power, TornWrite, SlowDisk];
+        for seed in 0..50 {
+            let faults = sequence(&kinds, 3, seed % 2 == 0)
+                .generate(seed, 0)
+                .unwrap()
+                .events;
+            for kind in kinds {
+                let mut of_kind = faults.iter().filter(|it| it.variant.kind() == kind);
+                assert!(
+                    of_kind.any(|it| wider_variant(it, &faults).is_none()),
+                    "{kind}, seed {seed}"
+                );
+            }
+        }
     }
 
     #[test]

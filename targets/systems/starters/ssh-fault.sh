@@ -4,10 +4,12 @@
 #   ssh-fault.sh HOST inject|confirm|heal partition|kill|pause TOKEN EXPIRES [ADDRESS...]
 #
 # A fault heals itself after EXPIRES seconds. A partition never blocks SSH, and no signal goes to sshd. `confirm` exits
-# with 0 if the fault is in effect, with 1 if not, and with 2 after an error. [env] in the system file has the settings.
+# with 0 if the fault is in effect, with 10 if it is but has dropped no packet, with 1 if not, and with 2 after an error.
+# [env] in the system file has the settings.
 set -eu
 # The node's status for a fault that is not in effect. A failed sudo also exits with 1.
 ABSENT=99
+NO_TRAFFIC=10
 
 assign() {
     printf "%s='%s'\n" "$1" "$(printf %s "$2" | sed "s/'/'\\\\''/g")"
@@ -25,8 +27,7 @@ if [ -z "${ssh_port:-}" ]; then
         echo "ssh_port=\${1:-22}; set -- $*"
         cat "$0"
     } | $SSH "$host" "$AS_ROOT sh -s -- \${SSH_CONNECTION##* }" && exit
-    [ $? = $ABSENT ] && exit 1
-    exit 2
+    case $? in "$ABSENT") exit 1 ;; "$NO_TRAFFIC") exit $NO_TRAFFIC ;; *) exit 2 ;; esac
 fi
 
 step=$1 fault=$2 token=$3 expires=$4
@@ -100,7 +101,8 @@ confirm_kill() {
 }
 
 heal_kill() {
-    ! confirm_kill || (eval "$SERVER_START") >/dev/null 2>&1
+    ! confirm_kill || (eval "$SERVER_START") >/dev/null 2>&1 ||
+        { echo "SERVER_START exited with $?; run it on the node to see why" >&2 && exit 2; }
 }
 
 inject_pause() {
@@ -143,8 +145,21 @@ inject() {
     await 0
 }
 
+# Fails if a setting begins with the name of a program that the node lacks.
+require() {
+    program=${2%%[[:space:];]*}
+    case $program in "" | *[![:alnum:]_./-]*) return ;; esac
+    command -v "$program" >/dev/null || { echo "$program does not exist on the node; correct $1" >&2 && exit 2; }
+}
+
 confirm() {
+    # This runs before the load, so a server that could not be restarted is not killed.
+    if [ "$fault" = kill ] && [ ! -e "$marker" ]; then
+        require SERVER_STOP "$SERVER_STOP"
+        require SERVER_START "$SERVER_START"
+    fi
     "confirm_$fault"
+    [ "$fault" != partition ] || $firewall -nvxL "$token" | grep -Eq '^ *[1-9][0-9]* +[0-9]+ +DROP' || return $NO_TRAFFIC
 }
 
 "$step" </dev/null

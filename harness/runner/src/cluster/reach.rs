@@ -18,8 +18,6 @@ pub(crate) struct Reach {
     pub(crate) exits_ns: Vec<(Node, u64)>,
     /// The nodes that no client used.
     pub(crate) without_clients: Vec<Node>,
-    /// Whether network faults also affect a node that runs clients.
-    pub(crate) has_workloads: bool,
     /// The files that nodes wrote outside their disks: the node, the path on it, and that in the sandbox.
     pub(crate) off_disk: Vec<(Node, PathBuf, PathBuf)>,
 }
@@ -43,7 +41,6 @@ impl Reach {
             exits_ns: network.nodes().iter().filter_map(exit).collect(),
             without_clients: without_clients
                 .map_err(|error| host("counting the packets of clients", &error))?,
-            has_workloads: !network.workloads().is_empty(),
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Adapters between released items and their replacements. The modules that had those items re-export them.
 
 pub mod encoded;
+pub(crate) mod evidence;
 mod option_macro;
 pub(crate) mod results;
 pub(crate) mod rules;

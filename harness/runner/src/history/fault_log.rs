@@ -163,6 +163,7 @@ impl NemesisLog {
                 if let Some(fault) = self.state().faults.get_mut(&id) {
                     (fault.stop_asked_ns, fault.stop_ns) = (Some(stop_asked_ns), Some(stop_ns));
                     fault.proven = proven;
+                    fault.no_effect = effects.why_ineffective().map(str::to_owned);
                     fault.evidence.clone_from(&evidence);
                     (fault.rejection, fault.found_no_change) = (effects.rejection, effects.found_no_change);
                     fault.unsynced_nodes = effects.unsynced_nodes.iter().map(Node::to_string).collect();

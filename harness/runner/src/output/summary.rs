@@ -206,7 +206,7 @@ fn load(results: &RunResults, width: usize) -> String {
 
 /// The faults that were injected, and how many of the whole schedule are shown to have taken effect.
 fn faults(faults: &[FaultRecord], scheduled: usize) -> String {
-    let proven = match faults.iter().filter(|fault| fault.proven).count() {
+    let proven = match faults.iter().filter(|fault| fault.took_effect()).count() {
         1 if scheduled == 1 => "verified".to_owned(),
         all if all == scheduled => format!("all {all} verified"),
         some => format!("{some} of {scheduled} scheduled verified"),

@@ -299,7 +299,7 @@ impl<'a> Conclusion<'a> {
             self.test,
             self.recorded,
             &self.examined,
-            &results.faults,
+            &mut results.faults,
             &self.nemesis,
         )?;
         let acceleration = self.acceleration.as_ref();
@@ -358,8 +358,6 @@ impl<'a> Conclusion<'a> {
             |node| cause::exit_ns(node, &self.nemesis),
         ));
         all.extend(limits::of_libfaketime(&self.recorded.log.state().effects));
-        all.extend(limits::of_memory_faults(&self.recorded.log.state().effects));
-        all.extend(disk_errors::idle_limits(&self.recorded.log.state().effects));
         all.extend(disk_errors::restart_limit(&self.recorded.log.state().effects));
         if self.recorded.after.weights != test.weights() {
             all.push(Limit::of_configuration(
@@ -425,9 +423,13 @@ impl<'a> Conclusion<'a> {
         let (recorded, results) = (self.recorded, &mut self.results);
         faster_run.inspect(|run| run.carry_over(&mut results.assessment));
         let effective = results.faults.iter().filter(|it| it.rejection.is_none()).count();
-        let stakes = Stakes::of(self.system, effective);
+        let idle = results.faults.iter().filter(|it| it.no_effect.is_some()).count();
+        let stakes = Stakes::of(self.system, effective.saturating_sub(idle));
         (results.verdict, results.reason) =
             decision::decide(&results.assessment, results.claims.len(), stakes);
+        if results.verdict == RunVerdict::Pass && idle > 0 {
+            results.reason += &format!("; {idle} more had no effect");
+        }
         if recorded.after.is_out_of_space {
             (results.system_error, results.ended) = (None, Vec::new());
         }

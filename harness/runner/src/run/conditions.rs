@@ -13,11 +13,12 @@ use crate::failure::Result;
 use crate::verdict::evidence::{self, Observed, condition};
 use crate::verdict::{corruption, elections, reach, suite, upgrades};
 
+/// Also records in `faults` which had no effect.
 pub(super) fn collect(
     test: &Test,
     recorded: &Recorded,
     examined: &Examined,
-    faults: &[FaultRecord],
+    faults: &mut [FaultRecord],
     nemesis: &[NemesisEvent],
 ) -> Result<Vec<Condition>> {
     let after = &recorded.after;
@@ -48,8 +49,15 @@ pub(super) fn collect(
             advice,
         ));
     }
-    if let Some(reach) = &after.reach {
-        all.extend(reach::conditions(test, reach, faults, &recorded.file_events));
+    let observed = reach::Observed {
+        test,
+        reach: &after.reach.clone().unwrap_or_default(),
+        files: &recorded.file_events,
+        history: &examined.run.history,
+    };
+    observed.mark_ineffective(faults);
+    if after.reach.is_some() {
+        all.extend(observed.conditions(faults));
         all.extend(upgrades::condition(test, &recorded.log.state().effects));
         all.extend(corruption::was_read(&recorded.corrupted_files));
     }

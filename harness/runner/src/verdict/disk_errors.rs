@@ -1,10 +1,9 @@
 //! What a run shows about the nodes whose disks were faulty.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use splitbrain_nemesis::faults::Effects;
 use splitbrain_nemesis::node::{Node, names};
-use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::{Finding, FindingKind, Limit};
 
 fn list(nodes: impl Iterator<Item = Node>) -> Option<String> {
@@ -19,30 +18,6 @@ pub(crate) fn restart_limit(effects: &[(String, Effects)]) -> Option<Limit> {
         "recovery without a restart was not shown: Splitbrain killed and restarted {nodes}, which acknowledged no update after a disk error"
     );
     Some(Limit::of_configuration("disk-error-restart", detail, None))
-}
-
-/// The types of disk faults that affected only the harness's probes.
-pub(crate) fn idle_limits(effects: &[(String, Effects)]) -> Vec<Limit> {
-    let mut totals: BTreeMap<&str, u64> = BTreeMap::new();
-    for (kind, it) in effects {
-        if let Some(requests) = it.disk_requests {
-            *totals.entry(kind.as_str()).or_default() += requests;
-        }
-    }
-    let limit = |kind: &str| {
-        let what = match kind == FaultKind::SlowDisk.name() {
-            true => "delayed no sync",
-            false => "rejected no request",
-        };
-        let advice = "make the faults last longer, or omit them if the server makes no such requests";
-        Limit::of_run(
-            super::evidence::IDLE_DISK_FAULT,
-            format!("{kind} {what} of a node, so it is untested"),
-            Some(advice.to_owned()),
-        )
-    };
-    totals.retain(|_, requests| *requests == 0);
-    totals.into_keys().map(limit).collect()
 }
 
 /// A server may need a restart after a disk error, although it still acknowledges updates, for example by forwarding them.
@@ -65,22 +40,6 @@ pub(crate) fn qualify(findings: &mut [Finding], effects: &[(String, Effects)]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_type_of_fault_is_a_limit_if_it_never_affected_a_request() {
-        let fault = |kind: &str, requests: u64| {
-            let mut effects = Effects::default();
-            effects.disk_requests.get_or_insert(requests);
-            (kind.to_owned(), effects)
-        };
-        let limits = idle_limits(&[
-            fault("disk-full", 0),
-            fault("disk-error", 0),
-            fault("disk-error", 1),
-        ]);
-        assert_eq!(limits.len(), 1);
-        assert!(limits[0].detail.starts_with("disk-full rejected no request"));
-    }
 
     #[test]
     fn only_liveness_is_unconfirmed_and_only_if_a_node_was_not_restarted() {

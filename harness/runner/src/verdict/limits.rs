@@ -8,7 +8,6 @@ use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::FaultRecord;
 
-use super::evidence::IDLE_MEMORY_FAULT;
 use crate::cluster::container;
 use crate::config::minority::partial_replicas;
 use crate::config::test_file::Test;
@@ -127,17 +126,6 @@ pub(crate) fn of_http() -> impl Iterator<Item = Limit> {
     splitbrain_drivers::http::limits().map(|(name, detail)| Limit::of_configuration(name, detail, None))
 }
 
-/// A server can serve from the memory that it already has, and then never sees a memory fault.
-pub(crate) fn of_memory_faults(effects: &[(String, Effects)]) -> Option<Limit> {
-    let has_failed = effects
-        .iter()
-        .filter_map(|(_, it)| Some(it.has_failed_allocation? || it.has_failed_load))
-        .max()?;
-    let detail = "no node logged a failed allocation under the memory faults, so they may have had no effect";
-    let advice = "use `run` with longer faults or a higher --rate".to_owned();
-    (!has_failed).then(|| Limit::of_run(IDLE_MEMORY_FAULT, detail, Some(advice)))
-}
-
 /// Under a memory fault, the kernel kills a process with SIGSEGV if it cannot load a program, which resembles a crash.
 pub(crate) fn of_failed_loads(
     effects: &[(String, Effects)],
@@ -209,20 +197,6 @@ mod tests {
                 .any(|it| it.detail.contains("only 3 of 5 nodes"));
             assert_eq!(is_reported, expected, "{options}");
         }
-    }
-
-    #[test]
-    fn memory_faults_are_a_limit_unless_an_allocation_failed() {
-        let is_reported = |faults: [Option<bool>; 2]| {
-            let effects = faults.map(|has_failed| {
-                let mut effects = Effects::default();
-                effects.has_failed_allocation = has_failed;
-                (String::new(), effects)
-            });
-            of_memory_faults(&effects).is_some()
-        };
-        let runs = [[None, Some(false)], [Some(true), Some(false)], [None, None]];
-        assert_eq!(runs.map(is_reported), [true, false, false]);
     }
 
     #[test]

@@ -1,267 +1,250 @@
-//! Whether each fault reached something that the test depends on. The nemesis confirms only that it was injected.
+//! Whether faults affected the system's own traffic, processes or files. The nemesis confirms a fault with probes, which
+//! shows only that it was injected.
 
+use std::collections::BTreeSet;
+
+use splitbrain_checker::history::{History, Op, Outcome};
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::grudge::CutShape;
 use splitbrain_nemesis::node::{Node, names};
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, FileOp, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultKind, FileOp};
 use splitbrain_reports::results::{Condition, FaultRecord};
 
-use super::evidence::{DATA_ELSEWHERE, DATA_ON_DISK, LATE_EXIT, TARGETS_RUNNING, condition};
+use super::corruption::corrupts_minority;
+use super::evidence::{DATA_ELSEWHERE, FAULTS_REACHED_SYSTEM, TARGETS_RUNNING, condition};
 use super::service::see_node_logs;
 use crate::cluster::container::{self, layer};
 use crate::cluster::reach::Reach;
 use crate::config::test_file::Test;
 
-/// How many faults or files a condition lists.
+/// How many files a message lists.
 const LISTED_MAX: usize = 3;
 
-/// A fault as it was scheduled and injected.
-struct Injected<'a> {
-    scheduled: &'a ScheduledFault,
-    start_ns: u64,
-    targets: Vec<Node>,
+/// What a run observed of its system.
+pub(crate) struct Observed<'a> {
+    pub(crate) test: &'a Test,
+    pub(crate) reach: &'a Reach,
+    /// They are recorded for every system file. The bundled systems are known to use their disks.
+    pub(crate) files: &'a [FileEvent],
+    pub(crate) history: &'a History,
 }
 
-impl Injected<'_> {
-    fn title(&self) -> String {
-        format!("fault {} ({})", self.scheduled.id, self.scheduled.variant)
+fn targets(fault: &FaultRecord) -> Vec<Node> {
+    fault.nodes.iter().filter_map(|name| name.parse().ok()).collect()
+}
+
+fn is_of(fault: &FaultRecord, test: impl Fn(FaultKind) -> bool) -> bool {
+    fault.kind.parse().is_ok_and(test)
+}
+
+/// Corruption on a minority needs no FUSE disk, and has the condition `corruption-read`.
+fn is_of_disks(fault: &FaultRecord) -> bool {
+    is_of(fault, |kind| kind.needs().contains(&Facility::Disks)) && !corrupts_minority(fault)
+}
+
+fn cuts_clients(fault: &FaultRecord) -> bool {
+    fault.kind == FaultKind::Cut.name() && fault.variant == CutShape::Clients.name()
+}
+
+/// The distinct nodes that these faults targeted.
+fn all_targets<'a>(faults: impl Iterator<Item = &'a FaultRecord>) -> BTreeSet<Node> {
+    faults.flat_map(targets).collect()
+}
+
+impl Observed<'_> {
+    /// Completes `no_effect`, which so far has only what the nemesis counted.
+    pub(crate) fn mark_ineffective(&self, faults: &mut [FaultRecord]) {
+        let disk_targets = all_targets(faults.iter().filter(|it| is_of_disks(it)));
+        let missed_data = disk_targets.into_iter().find_map(|node| self.missed_data(node));
+        for fault in faults {
+            // The host of a Maelstrom program drops blocked messages before they become packets, and Maelstrom's
+            // `unique-ids` test partitions nodes that never communicate.
+            if self.test.maelstrom().is_some() && is_of(fault, FaultKind::strikes_the_network) {
+                fault.no_effect = None;
+            }
+            let missed_data = missed_data.clone().filter(|_| is_of_disks(fault));
+            fault.no_effect = missed_data
+                .or_else(|| self.idle_targets(fault))
+                .or(fault.no_effect.take());
+        }
     }
 
-    /// Whether it affected a running node, or for a network fault, a link between two.
-    fn reached_running(&self, all: &[Node], reach: &Reach) -> bool {
+    /// Why none of the targets had anything that the fault could affect.
+    fn idle_targets(&self, fault: &FaultRecord) -> Option<String> {
+        let targets = Some(targets(fault)).filter(|it| !it.is_empty())?;
         let has_exited = |node: &Node| {
-            reach
-                .exits_ns
-                .iter()
-                .any(|(it, at_ns)| it == node && *at_ns <= self.start_ns)
+            let mut exits = self.reach.exits_ns.iter();
+            exits.any(|(it, at_ns)| it == node && *at_ns <= fault.felt_ns().start)
         };
-        let grudge = self.scheduled.grudge(all, &self.targets);
-        if !grudge.is_empty() {
-            return grudge
-                .pairs()
-                .any(|(by, from)| !has_exited(&by) && !has_exited(&from));
-        }
-        let needs_peer = self.scheduled.variant.kind().strikes_the_network()
-            && !self.cuts_clients()
-            && !reach.has_workloads;
-        let running = all.iter().filter(|node| !has_exited(node)).count();
-        (self.targets.is_empty() || !self.targets.iter().all(has_exited)) && (!needs_peer || running > 1)
-    }
-
-    fn cuts_clients(&self) -> bool {
-        self.scheduled.variant == FaultVariant::Cut(CutShape::Clients)
-    }
-}
-
-/// The conditions that are not met.
-pub(crate) fn conditions(
-    test: &Test,
-    reach: &Reach,
-    faults: &[FaultRecord],
-    files: &[FileEvent],
-) -> Vec<Condition> {
-    let injected = |fault: &FaultRecord| {
-        let events = &test.schedule.events;
-        let by_index = events.get(fault.id as usize).filter(|it| it.id == fault.id);
-        Some(Injected {
-            scheduled: by_index.or_else(|| events.iter().find(|it| it.id == fault.id))?,
-            start_ns: fault.felt_ns().start,
-            targets: fault.nodes.iter().filter_map(|name| name.parse().ok()).collect(),
-        })
-    };
-    let faults: Vec<Injected<'_>> = faults.iter().filter_map(injected).collect();
-    let all = Node::range(test.all_nodes().len() as u16);
-    let conditions = [
-        running(test, &faults, &all, reach),
-        client_links(&faults, reach),
-        disks(test, &faults, reach, files),
-        possibly_elsewhere(test, &faults, reach, files),
-    ];
-    conditions
-        .into_iter()
-        .filter(|condition| !condition.met)
-        .collect()
-}
-
-fn running(test: &Test, faults: &[Injected<'_>], all: &[Node], reach: &Reach) -> Condition {
-    let first_ns = faults
-        .iter()
-        .map(|fault| fault.start_ns)
-        .min()
-        .unwrap_or(u64::MAX);
-    let (late, early): (Vec<_>, Vec<_>) = reach.exits_ns.iter().partition(|(_, at_ns)| *at_ns > first_ns);
-    let exited: Vec<Node> = early.iter().map(|(node, _)| *node).collect();
-    // A server that gives up because of a fault may exit with status 0.
-    let mut problems: Vec<String> = late
-        .iter()
-        .map(|(node, _)| format!("{node} {LATE_EXIT}, and did not come back"))
-        .collect();
-    if late.is_empty() && !exited.is_empty() {
-        let idle = faults
-            .iter()
-            .filter(|fault| !fault.reached_running(all, reach))
-            .take(LISTED_MAX);
-        problems.extend(idle.map(|fault| {
-            format!(
-                "{} had no effect, because {} had exited",
-                fault.title(),
-                names(&exited)
-            )
-        }));
-    }
-    condition(TARGETS_RUNNING, "", &problems, || {
-        format!(
-            "if such a node is meant to exit, exempt it from faults; otherwise {}",
-            see_node_logs(test)
-        )
-    })
-}
-
-fn client_links(faults: &[Injected<'_>], reach: &Reach) -> Condition {
-    let is_idle = |fault: &&Injected<'_>| {
-        fault.cuts_clients()
-            && fault
-                .targets
-                .iter()
-                .all(|node| reach.without_clients.contains(node))
-    };
-    let problem = |fault: &Injected<'_>| {
-        format!(
-            "{} had no effect, because no client used {}",
-            fault.title(),
-            names(&fault.targets)
-        )
-    };
-    let problems: Vec<String> = faults
-        .iter()
-        .filter(is_idle)
-        .take(LISTED_MAX)
-        .map(problem)
-        .collect();
-    condition("client-links-used", "", &problems, || {
-        "omit cut:clients, or target a node with clients; the clients in an exempt service count only if `workload-groups` lists it".to_owned()
-    })
-}
-
-/// Built-in systems are known to use their data directories.
-fn disks(test: &Test, faults: &[Injected<'_>], reach: &Reach, files: &[FileEvent]) -> Condition {
-    let is_of_disks = |fault: &&Injected<'_>| fault.scheduled.variant.needs().contains(&Facility::Disks);
-    let faults: Vec<&Injected<'_>> = faults.iter().filter(is_of_disks).collect();
-    let has_containers = test.spec().is_some_and(|file| file.has_containers());
-    let problems = match test.spec().is_some() && !faults.is_empty() {
-        true => disk_problems(test, &faults, reach, files, has_containers),
-        false => Vec::new(),
-    };
-    condition(DATA_ON_DISK, "", &problems, || {
-        match has_containers {
-        true => "give each service a volume of its own at every directory with data, and a tmpfs for temporary files".to_owned(),
-        false => "make the server keep its files in its data directory, or omit the disk faults".to_owned(),
-    }
-    })
-}
-
-fn disk_problems(
-    test: &Test,
-    faults: &[&Injected<'_>],
-    reach: &Reach,
-    files: &[FileEvent],
-    has_containers: bool,
-) -> Vec<String> {
-    if has_containers && container::without_volumes(test).1 {
-        return vec![
-            "no container has a volume of its own, so disk faults cannot affect its data".to_owned(),
-        ];
-    }
-    if !files
-        .iter()
-        .any(|event| event.node.index() < test.layout().voters)
-    {
-        let what = if has_containers {
-            "no container wrote to its volumes"
+        let has_files = |node: &Node| self.test.spec().is_none() || self.files_of(*node).next().is_some();
+        let stops = |kind| matches!(kind, FaultKind::Kill | FaultKind::Pause);
+        let who = names(&targets);
+        if targets.iter().all(has_exited) {
+            Some(format!("{who} had exited"))
+        } else if cuts_clients(fault) && targets.iter().all(|it| self.reach.without_clients.contains(it)) {
+            Some(format!("no client used {who}"))
+        } else if is_of_disks(fault) && !targets.iter().any(has_files) {
+            Some(format!("{who} wrote nothing to the disk"))
+        } else if self.test.is_external() && is_of(fault, stops) && self.kept_serving(fault) {
+            Some(format!("{who} kept serving every request"))
         } else {
-            "no node wrote to its data directory"
+            None
+        }
+    }
+
+    /// Whether the targets served all requests of the first half of a fault before it ended. The processes of an existing
+    /// cluster are not visible, and its commands may stop the wrong ones.
+    fn kept_serving(&self, fault: &FaultRecord) -> bool {
+        let period = fault.in_force_ns();
+        let first_half = period.start..period.start.midpoint(period.end);
+        let is_routed = self
+            .test
+            .system()
+            .is_ok_and(|it| it.properties().driver.routes_requests());
+        let is_at_target = |op: &&Op| {
+            let node = op.served_by.or(op.node.filter(|_| !is_routed));
+            let name = node.and_then(|node| self.history.nodes.get(usize::from(node.0)));
+            first_half.contains(&op.invoked_ns) && name.is_some_and(|name| fault.nodes.contains(name))
         };
-        return vec![format!("{what}, so the disk faults affected no data")];
+        // A cas that finds another value was served.
+        let was_served =
+            |op: &Op| (op.outcome == Outcome::Ok || op.observed.is_some()) && op.end_ns() < period.end;
+        let mut ops = self.history.ops.iter().filter(is_at_target).peekable();
+        ops.peek().is_some() && ops.all(was_served)
     }
-    let has_written = |node: &Node| files.iter().any(|event| event.node == *node);
-    let mut problems = Vec::new();
-    for kind in test.schedule.kinds() {
-        let mut of_kind = faults
-            .iter()
-            .filter(|fault| fault.scheduled.variant.kind() == kind)
-            .peekable();
-        if of_kind.peek().is_some() && !of_kind.any(|fault| fault.targets.iter().any(has_written)) {
-            problems.push(format!("no {kind} fault targeted a node that wrote to its disk"));
-        }
-    }
-    for node in Node::range(test.all_nodes().len() as u16) {
-        if !faults.iter().any(|fault| fault.targets.contains(&node)) {
-            continue;
-        }
-        let (paths, has_synced) = (data_off_disk(reach, node), has_synced(files, node));
-        if !paths.is_empty() && has_containers {
-            problems.push(format!(
-                "{node} wrote {paths} outside its volumes, where disk faults have no effect"
-            ));
+
+    /// Why disk faults miss the data of this node, which then survives them whatever the server does.
+    fn missed_data(&self, node: Node) -> Option<String> {
+        let has_containers = self.test.spec()?.has_containers();
+        let (paths, has_synced) = (self.data_off_disk(node), self.has_synced(node));
+        let has_files = self.files_of(node).next().is_some();
+        if has_containers && container::without_volumes(self.test).1 {
+            Some("no container has a volume of its own".to_owned())
+        } else if !paths.is_empty() && has_containers {
+            Some(format!("{node} wrote {paths} outside its volumes"))
         } else if !paths.is_empty() && !has_synced {
-            problems.push(format!("{node} synced nothing in its data directory and wrote {paths}, where disk faults have no effect"));
-        } else if has_written(&node) && !has_synced && container::shares_volumes(test, node.index()) {
-            problems.push(format!("{node} synced nothing on its own volumes, so its data may be on a shared one, where disk faults have no effect"));
+            Some(format!(
+                "{node} synced nothing in its data directory and wrote {paths}"
+            ))
+        } else if has_files && !has_synced && container::shares_volumes(self.test, node.index()) {
+            Some(format!(
+                "{node} synced nothing on its own volumes, so its data may be on a shared one"
+            ))
+        } else {
+            None
         }
     }
-    problems
-}
 
-fn has_synced(files: &[FileEvent], node: Node) -> bool {
-    files
-        .iter()
-        .any(|event| event.node == node && event.op == FileOp::Fsync)
-}
+    /// The conditions that are not met by these [marked](Self::mark_ineffective) faults.
+    pub(crate) fn conditions(&self, faults: &[FaultRecord]) -> impl Iterator<Item = Condition> {
+        let all = [
+            self.reached(faults),
+            self.running(faults),
+            self.possibly_elsewhere(faults),
+        ];
+        all.into_iter().filter(|condition| !condition.met)
+    }
 
-/// A list of the first files that a node wrote outside its disk, and that may hold data.
-fn data_off_disk(reach: &Reach, node: Node) -> String {
-    let data = reach
-        .off_disk
-        .iter()
-        .filter(|(of, path, file)| *of == node && !layer::is_diagnostic(path, file));
-    let paths = data
-        .take(LISTED_MAX)
-        .map(|(_, path, _)| path.display().to_string());
-    paths.collect::<Vec<_>>().join(", ")
-}
-
-/// A node without a container can write anywhere, so weaker signs of data outside its disk are a limit.
-fn possibly_elsewhere(test: &Test, faults: &[Injected<'_>], reach: &Reach, files: &[FileEvent]) -> Condition {
-    let lost_power = |node: &Node| {
-        faults.iter().any(|fault| {
-            matches!(
-                fault.scheduled.variant.kind(),
-                FaultKind::Power | FaultKind::TornWrite
-            ) && fault.targets.contains(node)
+    /// Each injected type needs one fault with an effect.
+    fn reached(&self, faults: &[FaultRecord]) -> Condition {
+        let mut seen = BTreeSet::from_iter(
+            faults
+                .iter()
+                .filter(|it| it.no_effect.is_none())
+                .map(|it| &it.kind),
+        );
+        let idle = Vec::from_iter(faults.iter().filter(|it| seen.insert(&it.kind)));
+        let problem = |fault: &&FaultRecord| {
+            Some(format!(
+                "{} had no effect, because {}",
+                fault.kind,
+                fault.no_effect.as_ref()?
+            ))
+        };
+        let problems = Vec::from_iter(idle.iter().filter_map(problem));
+        condition(FAULTS_REACHED_SYSTEM, "", &problems, || {
+            let fixes = BTreeSet::from_iter(idle.iter().map(|it| self.fix(it)));
+            format!("{}; or omit the fault", Vec::from_iter(fixes).join("; "))
         })
-    };
-    let problem = |node: Node| {
-        let paths = data_off_disk(reach, node);
-        let mut written = files.iter().filter(|event| event.node == node).peekable();
-        let has_only_logs = written.peek().is_some() && written.all(|event| layer::is_log(&event.path));
-        match (has_synced(files, node), paths.is_empty()) {
-            (true, false) => Some(format!(
-                "{node} also wrote {paths}, where disk faults have no effect"
-            )),
-            (false, true) if has_only_logs => Some(format!(
-                "{node} synced nothing and wrote only logs in its data directory, so its data may be where disk faults have no effect"
-            )),
-            _ => None,
+    }
+
+    fn fix(&self, fault: &FaultRecord) -> &'static str {
+        match is_of_disks(fault) {
+            _ if self.test.is_external() => {
+                "make the [[fault]] act on the server's processes, and on the addresses that the nodes use for each other"
+            }
+            true if self.test.spec().is_some_and(|file| file.has_containers()) => {
+                "give each service a volume of its own at every directory with data, and a tmpfs for temporary files"
+            }
+            true => "make the server write and sync its files in its data directory, during the fault",
+            _ if cuts_clients(fault) => {
+                "target a node with clients; those in an exempt service count only if `workload-groups` lists it"
+            }
+            _ => "target nodes that are in use, with longer faults or a higher --rate",
         }
-    };
-    let applies = test.spec().is_some_and(|file| !file.has_containers());
-    let nodes = Node::range(test.all_nodes().len() as u16).into_iter();
-    let nodes = nodes.filter(|node| applies && lost_power(node));
-    let problems: Vec<String> = nodes.filter_map(problem).take(1).collect();
-    let advice = || "make the server keep its files in its data directory".to_owned();
-    Condition {
-        required: false,
-        ..condition(DATA_ELSEWHERE, "", &problems, advice)
+    }
+
+    /// A server that gives up because of a fault may exit with status 0.
+    fn running(&self, faults: &[FaultRecord]) -> Condition {
+        let first_ns = faults.iter().map(|fault| fault.felt_ns().start).min();
+        let exits = self.reach.exits_ns.iter();
+        let late = exits.filter(|(_, at_ns)| first_ns.is_some_and(|first_ns| *at_ns > first_ns));
+        let problems =
+            late.map(|(node, _)| format!("{node} exited after the faults began, and did not come back"));
+        condition(TARGETS_RUNNING, "", &Vec::from_iter(problems), || {
+            format!(
+                "if such a node is meant to exit, exempt it from faults; otherwise {}",
+                see_node_logs(self.test)
+            )
+        })
+    }
+
+    /// A node without a container can write anywhere, so weaker signs of data outside its disk are a limit.
+    fn possibly_elsewhere(&self, faults: &[FaultRecord]) -> Condition {
+        let problem = |node: Node| {
+            let (paths, mut written) = (self.data_off_disk(node), self.files_of(node).peekable());
+            let has_only_logs = written.peek().is_some() && written.all(|event| layer::is_log(&event.path));
+            match (self.has_synced(node), paths.is_empty()) {
+                (true, false) => Some(format!(
+                    "{node} also wrote {paths}, where disk faults have no effect"
+                )),
+                (false, true) if has_only_logs => Some(format!(
+                    "{node} synced nothing and wrote only logs in its data directory, so its data may be where disk faults have no effect"
+                )),
+                _ => None,
+            }
+        };
+        let applies = self.test.spec().is_some_and(|file| !file.has_containers());
+        let loses_power = |kind| applies && matches!(kind, FaultKind::Power | FaultKind::TornWrite);
+        let nodes = all_targets(faults.iter().filter(|it| is_of(it, loses_power)));
+        let advice = || "make the server keep its files in its data directory".to_owned();
+        Condition {
+            required: false,
+            ..condition(
+                DATA_ELSEWHERE,
+                "",
+                nodes.into_iter().find_map(problem).as_slice(),
+                advice,
+            )
+        }
+    }
+
+    fn files_of(&self, node: Node) -> impl Iterator<Item = &FileEvent> {
+        self.files.iter().filter(move |event| event.node == node)
+    }
+
+    fn has_synced(&self, node: Node) -> bool {
+        self.files_of(node).any(|event| event.op == FileOp::Fsync)
+    }
+
+    /// A list of the first files that a node wrote outside its disk, and that may hold data.
+    fn data_off_disk(&self, node: Node) -> String {
+        let all = self.reach.off_disk.iter();
+        let data = all.filter(|(of, path, file)| *of == node && !layer::is_diagnostic(path, file));
+        let paths = data
+            .take(LISTED_MAX)
+            .map(|(_, path, _)| path.display().to_string());
+        Vec::from_iter(paths).join(", ")
     }
 }

@@ -122,7 +122,7 @@ impl Record {
             check_ms: results.check_ms as u64,
             detected_ms: culprit.map(|op| op.end_ns.unwrap_or(op.start_ns) / 1_000_000),
             faults: results.faults.len() as u64,
-            faults_proven: results.faults.iter().filter(|fault| fault.proven).count() as u64,
+            faults_proven: results.faults.iter().filter(|fault| fault.took_effect()).count() as u64,
             claims: judged.collect(),
             signatures: signature::of_results(&unit.subject(), results),
             ..Self::without_results(plan, unit, "", at)

@@ -61,7 +61,7 @@ impl Effort {
             && results
                 .faults
                 .iter()
-                .any(|fault| fault.proven && fault.rejection.is_none())
+                .any(|fault| fault.took_effect() && fault.rejection.is_none())
         {
             totals.effective_runs += 1;
             totals.effective_seconds += duration.as_secs_f64();

@@ -327,10 +327,7 @@ x-splitbrain:
 "#;
     workspace.write("compose.yaml", file);
     let run = "run compose.yaml --schedule faults.toml --time-limit 2s";
-    assert_contains(
-        &expect(&workspace, run, 3),
-        &["no container wrote to its volumes"],
-    );
+    assert_contains(&expect(&workspace, run, 3), &["wrote nothing to the disk"]);
     workspace.write(
         "compose.yaml",
         &file.replace("grep kept", "echo >/data/other; grep kept"),

@@ -139,6 +139,29 @@ fn each_run_has_its_own_keys() {
 
 #[test]
 #[ignore = "needs python3; run make test-systems"]
+fn a_confirmed_fault_counts_only_if_it_affected_the_server() {
+    let server = Server::start("prefixed");
+    let workspace = workspace(server.1, &["pause one 1 4"]);
+    let run = "system.toml --nodes 1 --allow-external --schedule faults.toml --time-limit 6s --op-timeout 5s --keys 4 --rate 50";
+    let reason = |code| workspace.run(run, code).0.reason;
+    assert_eq!(
+        reason(3),
+        "pause had no effect, because n1 kept serving every request"
+    );
+
+    let pid = server.0.id();
+    let stopping = (workspace.read("system.toml"))
+        .replace(
+            r#""touch", "fault""#,
+            &format!(r#""sh", "-c", "touch fault; kill -STOP {pid}""#),
+        )
+        .replace("rm -f fault", &format!("rm -f fault; kill -CONT {pid}"));
+    workspace.write("system.toml", &stopping);
+    reason(0);
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
 fn faults_are_healed_however_the_run_ends() {
     let server = Server::start("prefixed");
     let workspace = workspace(server.1, &["pause one 1 600"]);
@@ -327,8 +350,15 @@ mod exclusive {
             export SSH='ssh -F ssh_config' AS_ROOT= SERVER_PIDS= SERVER_STOP= SERVER_START=
             fault() { sh ssh-fault.sh node1 "$1" partition token 5 10.99.0.254; }
             fault inject
-            until ! fault confirm; do sleep 1; done
-            fault confirm || echo "expired: $?""#;
+            while fault confirm || [ $? = 10 ]; do sleep 1; done
+            fault confirm || echo "expired: $?"
+
+            # These partitions block addresses that the nodes do not use.
+            sed "s/each('{ip}')/each('10.99.1.{id}')/" system.toml >unused.toml
+            $BINARY run unused.toml --allow-external --keys 8 --schedule short.toml --time-limit 5s 2>&1 || echo "idle: $?"
+            sed 's/sh start-etcd/no-such-program etcd/' system.toml >typo.toml
+            $BINARY doctor typo.toml --allow-external || echo "doctor: $?""#;
+        workspace.write("short.toml", &schedule(&["partition one 1 3 n1"]));
         workspace.write("test.sh", script);
         let output = shell(
             &workspace,
@@ -337,6 +367,15 @@ mod exclusive {
         assert_contains(
             &output,
             &["✓ pass", "stale: 1", "other data: r1 foreign.", "expired: 1"],
+        );
+        assert_contains(
+            &super::on_one_line(&output),
+            &[
+                "partition had no effect",
+                "idle: 3",
+                "correct SERVER_START",
+                "doctor: 5",
+            ],
         );
     }
 }

@@ -15,6 +15,7 @@ mod drivers;
 mod event_log;
 mod evidence;
 mod existing_clusters;
+mod fault_effects;
 mod findings;
 mod hunt;
 mod long_runs;

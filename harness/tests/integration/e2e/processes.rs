@@ -346,7 +346,11 @@ fn a_shell_starts_programs_under_a_memory_fault_and_its_children_are_a_limit() {
         { command = ['sh', '-ec', 'sleep 600 & while :; do sleep 0.05; done'] },\n\
         { name = 'server', command = ['sleep', '600'] },\n]";
     workspace.write("system.toml", system);
-    workspace.run("system.toml --nemesis memory --time-limit 4s --seed 1", 0);
+    let (results, _) = workspace.run("system.toml --nemesis memory --time-limit 4s --seed 1", 3);
+    assert_eq!(
+        results.reason,
+        "memory had no effect, because no node logged a failed allocation"
+    );
     assert_contains(&workspace.read("store/latest/results.json"), &["child-processes"]);
 }
 

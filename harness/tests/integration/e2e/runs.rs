@@ -106,7 +106,26 @@ fn raft_passes_under_packet_faults() {
 
 #[test]
 fn raft_passes_under_process_faults() {
-    passes_under("terminate,crash-loop,slow-cpu,memory");
+    passes_under("terminate,crash-loop,slow-cpu");
+}
+
+#[test]
+fn raft_survives_memory_faults_which_count_only_if_an_allocation_fails() {
+    let workspace = Workspace::new();
+    let run = "run --nemesis memory --fault-time 1s-1500ms --time-limit 10s";
+    let output = workspace.command(run).output().unwrap();
+    let stored = workspace.read("store/latest/results.json");
+    let results = splitbrain_reports::results::RunResults::from_json(&stored).unwrap();
+    assert!(
+        !results.faults.is_empty() && results.faults.iter().all(|it| it.proven),
+        "{results:?}"
+    );
+    let gaps = Vec::from_iter(results.assessment.gaps.iter().map(|it| it.name.as_str()));
+    let expected = match results.faults.iter().any(|it| it.took_effect()) {
+        true => (Some(0), vec![]),
+        false => (Some(3), vec!["faults-reached-system"]),
+    };
+    assert_eq!((output.status.code(), gaps), expected);
 }
 
 #[test]

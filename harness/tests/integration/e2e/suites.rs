@@ -369,14 +369,16 @@ fn network_faults_reach_the_workload_unless_it_is_exempt() {
     for (fault, settings, code) in [
         ("cut clients 300ms 4s", "", 1),
         ("partition halves 300ms 4s", "", 1),
-        ("partition one-way 300ms 4s", "", 0),
-        ("partition halves 300ms 4s", "exempt: [load]", 0),
+        // The servers send no packets to each other, so these affect nothing.
+        ("partition one-way 300ms 4s", "", 3),
+        ("partition halves 300ms 4s", "exempt: [load]", 3),
     ] {
-        expect(
+        let output = expect(
             &connecting_suite(fault, settings),
             &format!("run compose.yaml {RUN}"),
             code,
         );
+        assert_eq!(output.contains("partition had no effect"), code == 3, "{output}");
     }
 }
 

@@ -8,6 +8,7 @@ mod heal;
 mod injecting;
 mod pending;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
@@ -37,6 +38,8 @@ use crate::output;
 use crate::store::RunFolder;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The exit status of `confirm` for a fault that is in effect, but has applied to no packet.
+const NO_TRAFFIC: i32 = 10;
 /// What `expires` allows for the commands themselves, beyond the time for which the schedule may keep a fault.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(60);
 
@@ -64,6 +67,8 @@ struct External {
     /// How much longer than scheduled a fault may be kept.
     overtime: Duration,
     pending: Mutex<Pending>,
+    /// The tokens of the injections for which `confirm` has exited with [`NO_TRAFFIC`].
+    without_traffic: Mutex<BTreeSet<String>>,
 }
 
 /// The first address of a node that accepts a connection.
@@ -152,12 +157,19 @@ impl External {
             scheduled,
             overtime: Duration::from_millis(test.schedule.failover_wait_ms.unwrap_or(0)) + EXPIRY_MARGIN,
             pending: Mutex::new(pending),
+            without_traffic: Mutex::default(),
         };
         Ok((external, plan.driver))
     }
 
     fn pending(&self) -> MutexGuard<'_, Pending> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn without_traffic(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.without_traffic
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A fault that is never injected.
@@ -231,7 +243,11 @@ impl External {
     }
 
     fn confirm(&self, injection: &Injection) -> std::result::Result<bool, String> {
-        Ok(self.run(&self.tasks(injection)?.confirm, &[0, 1])? == 0)
+        let status = self.run(&self.tasks(injection)?.confirm, &[0, 1, NO_TRAFFIC])?;
+        if status == NO_TRAFFIC {
+            self.without_traffic().insert(injection.token.clone());
+        }
+        Ok(status != 1)
     }
 
     fn heal_one(&self, injection: &Injection) -> std::result::Result<(), String> {
@@ -317,7 +333,7 @@ impl Deployment for External {
         let check = |name| {
             self.check(name)?;
             self.run(&self.tasks(&self.sample(name, Node(1)))?.heal, &[0])?;
-            Ok("`confirm` and `heal` work".to_owned())
+            Ok("`confirm` and `heal` succeed without the fault; only a run injects and heals it".to_owned())
         };
         let mut checks = vec![(
             "key prefix".to_owned(),
@@ -350,6 +366,10 @@ impl FaultCommands for External {
 
     fn is_in_effect(&self, target: &Target) -> std::result::Result<bool, String> {
         self.confirm(&self.injection(target))
+    }
+
+    fn found_no_traffic(&self, target: &Target) -> bool {
+        self.without_traffic().contains(&self.injection(target).token)
     }
 
     fn heal(&self, target: &Target) -> std::result::Result<(), String> {

@@ -12,15 +12,17 @@ use std::collections::BTreeSet;
 use splitbrain_checker::history::{Action, Op, Outcome};
 use splitbrain_nemesis::node::names;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::{Condition, FaultRecord};
 
 use super::corruption::corrupts_minority;
 use crate::cluster::deployment::Kind;
+pub use crate::compat::evidence::{
+    DATA_ON_DISK, IDLE_DISK_FAULT, IDLE_MEMORY_FAULT, LASTING_LIMITS, LATE_EXIT, OF_CONFIGURATION,
+    lasting_identity,
+};
 pub use crate::compat::results::{note, quiet_ops};
 use crate::config::minority::partial_replicas;
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
-use crate::load::errors::CLIENT_EXCEPTION;
 use crate::units::Span;
 use observed::see_logs;
 pub(crate) use observed::{Observed, condition};
@@ -46,25 +48,8 @@ pub const AT_THE_END: [&str; 4] = [RECOVERED, FINAL_READS, READ_BACK, SUITE];
 pub(super) const TERMS_REPORTED: &str = "terms-reported";
 pub(super) const CORRUPTION_READ: &str = "corruption-read";
 pub(super) const COMMANDS_DURING_FAULTS: &str = "commands-during-faults";
-/// The conditions that a wrong configuration makes every run miss, whatever its schedule.
-pub const OF_CONFIGURATION: [&str; 3] = [TERMS_REPORTED, CORRUPTION_READ, COMMANDS_DURING_FAULTS];
-/// The name of the condition that disk faults could affect the data. It is listed only if it is not met.
-pub const DATA_ON_DISK: &str = "data-on-disk";
-
-/// The limit of a run in which no allocation is known to have failed under a memory fault.
-pub const IDLE_MEMORY_FAULT: &str = "idle-memory-fault";
-
-/// The limits of single runs that other runs do not make up for. Their details differ from run to run.
-pub const LASTING_LIMITS: [&str; 3] = [DATA_ELSEWHERE, CLIENT_EXCEPTION, SERVICE_RESUMED];
-
-/// What identifies one of the [`LASTING_LIMITS`] across runs, or `None` for another limit.
-#[must_use]
-pub fn lasting_identity(limit: &Limit) -> Option<(&str, Option<&str>)> {
-    let name = limit.name.as_str();
-    LASTING_LIMITS
-        .contains(&name)
-        .then_some((name, limit.advice.as_deref()))
-}
+/// The condition that each injected type of fault affected the system. It is listed only if it is not met.
+pub(super) const FAULTS_REACHED_SYSTEM: &str = "faults-reached-system";
 
 /// The condition that an accelerated run was not starved.
 pub const SPEED_SUSTAINED: &str = "speed-sustained";
@@ -72,14 +57,10 @@ pub const SPEED_SUSTAINED: &str = "speed-sustained";
 /// The gap of a run that lacked the resources to check its history.
 pub const HISTORY_CHECKED: &str = "history-checked";
 
-/// The condition that faults reached running nodes.
+/// The condition that no node exited for good after the faults began.
 pub const TARGETS_RUNNING: &str = "targets-running";
-/// How that condition describes a node that exited during the faults instead of before them.
-pub const LATE_EXIT: &str = "exited after the faults began";
 /// The limit of a run in which a node wrote files that disk faults do not affect.
 pub const DATA_ELSEWHERE: &str = "data-elsewhere";
-/// The limit of a run whose disk faults of one type affected no request. Its detail begins with that type.
-pub const IDLE_DISK_FAULT: &str = "idle-disk-fault";
 
 /// The gap of a run in which a node still refused requests at the end.
 pub const SERVICE_RESUMED: &str = super::service::NAME;
