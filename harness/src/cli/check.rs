@@ -10,7 +10,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Warning;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::{Level, Order};
-use splitbrain_reports::results::ClaimVerdict;
+use splitbrain_reports::results::{ClaimVerdict, RunResults};
 use splitbrain_runner::verdict::evidence::FINAL_READS;
 
 use super::check_assessment;
@@ -391,10 +391,13 @@ impl Checked {
         } else {
             None
         };
-        // A run without results has observed nothing.
-        let results = RunFolder::open(directory)
-            .and_then(|run| read_results(&run))
-            .unwrap_or_default();
+        let run = RunFolder::open(directory).ok();
+        let results = match run.as_ref().and_then(|run| read_results(run).ok()) {
+            Some(results) => results,
+            // A directory of Jepsen has a test.json too.
+            None if run.is_some_and(|run| run.nemesis().is_file()) => check_assessment::unfinished(),
+            None => RunResults::default(),
+        };
         // A user's rule about the whole history may rely on the final operations, as one about a drained queue does.
         let is_premature = matches!(self.model, Model::Custom(_))
             && results

@@ -1,10 +1,11 @@
 //! The findings, gaps and limits of a `check`: those of the history, and those that only its run can know.
 
 use splitbrain_reports::assessment::{Assessment, Finding, FindingKind, Gap, Limit, RuleOutcome};
-use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, Condition, RunResults, RunVerdict};
 
 use crate::check::Judged;
 use crate::check::explanation::Explanation;
+use splitbrain_runner::verdict::evidence::FINAL_READS;
 
 /// The assessment of a history that was checked for this model.
 pub(super) fn of_history(checked: &Judged, model: &str) -> Assessment {
@@ -35,6 +36,21 @@ pub(super) fn of_history(checked: &Judged, model: &str) -> Assessment {
     let limit = |warning| Limit::of_run("history", warning, None);
     assessment.limits.extend(checked.warnings.iter().map(limit));
     assessment
+}
+
+/// What is known of a run that has no readable results, because it was killed or is still in progress.
+pub(super) fn unfinished() -> RunResults {
+    let final_reads = Condition {
+        name: FINAL_READS.to_owned(),
+        met: false,
+        required: true,
+        detail: "the run did not finish, or its results.json is unreadable".to_owned(),
+        advice: None,
+    };
+    RunResults {
+        evidence: vec![final_reads],
+        ..RunResults::default()
+    }
 }
 
 /// Adds what a run observed outside its history. `excuse` says why its system promises nothing.

@@ -63,6 +63,15 @@ fn a_run_without_faults_passes_and_stores_all_files() {
     fs::remove_file(run.join("report.html")).unwrap();
     workspace.expect("report store/latest", 0);
     assert!(run.join("report.html").is_file());
+
+    // A run that was killed has no results.
+    workspace.expect("check store/latest", 0);
+    fs::remove_file(run.join("results.json")).unwrap();
+    assert!(
+        workspace
+            .expect("check store/latest", 3)
+            .contains("did not finish")
+    );
 }
 
 /// Asserts that a run passes, and that it injected, confirmed and healed a fault of each kind.
