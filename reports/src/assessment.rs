@@ -110,7 +110,7 @@ pub struct Warning {
     pub run: Option<PathBuf>,
 }
 
-/// Something that the test claims to check, but did not. Another run of the same test can close it.
+/// Something that the test claims to check, but did not. Its name is its type, which has a [`ClosedBy`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Gap {
@@ -121,6 +121,9 @@ pub struct Gap {
     /// How to close it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
+    /// The directory of the run that has it, if that is another run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<PathBuf>,
 }
 
 /// Something that is outside the test. It does not change the verdict.
@@ -137,6 +140,40 @@ pub struct Limit {
     /// Whether the configuration causes it, as opposed to the course of one run.
     #[serde(default)]
     pub configured: bool,
+}
+
+/// Which other run makes up for a type of gap or limit, in a command with several runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ClosedBy {
+    /// None. Its run may hide a finding, or it applies to the whole test.
+    Nothing,
+    /// A repetition with the same seed.
+    Repetition,
+    /// A complete run that lists the condition of this name as met. It does not apply to every run.
+    MetCondition,
+    /// Any complete run without it.
+    AnyRun,
+}
+
+impl ClosedBy {
+    /// That of the gaps and limits with this name. A type that is not listed here persists.
+    #[must_use]
+    pub fn of(name: &str) -> Self {
+        match name {
+            "recovered" | "service-resumed" => Self::Repetition,
+            "clients-moved" | "commands-during-faults" | "corruption-read" | "terms-reported" => Self::MetCondition,
+            // The run ended early or was starved.
+            "accelerated" | "interrupted" | "speed-sustained" | "stopped-early" | "suite-completed"
+            // Its schedule tested too little.
+            | "clock-bound" | "failover" | "faults-reached-system" | "faults-scheduled" | "faults-took-effect"
+            | "nodes-upgraded" | "triggers-fired" | "upgrade"
+            // Its load did.
+            | "availability" | "availability-tested" | "claim-decided" | "final-reads" | "replicas-compared" | "served"
+            | "served-after-faults" | "served-before-faults" | "writes-read-back" => Self::AnyRun,
+            _ => Self::Nothing,
+        }
+    }
 }
 
 /// The result of a rule. There is no way to skip one without a reason.
@@ -280,7 +317,14 @@ impl Gap {
             name: name.to_owned(),
             detail: detail.into(),
             advice,
+            run: None,
         }
+    }
+
+    /// Which other run closes it.
+    #[must_use]
+    pub fn closed_by(&self) -> ClosedBy {
+        ClosedBy::of(&self.name)
     }
 }
 
@@ -301,6 +345,23 @@ impl Limit {
             configured: true,
             ..Self::of_run(name, detail, advice)
         }
+    }
+
+    /// Which other run removes it. Only gaps cause repetitions.
+    #[must_use]
+    pub fn closed_by(&self) -> ClosedBy {
+        match ClosedBy::of(&self.name) {
+            by @ (ClosedBy::MetCondition | ClosedBy::AnyRun) if !self.configured => by,
+            _ => ClosedBy::Nothing,
+        }
+    }
+
+    /// Whether `other` is the same limit. The detail of a limit that arose during a run names its nodes and counts, so
+    /// only its type and its advice identify it.
+    #[must_use]
+    pub fn covers(&self, other: &Self) -> bool {
+        (&self.name, &self.advice, self.configured) == (&other.name, &other.advice, other.configured)
+            && (!self.configured || self.detail == other.detail)
     }
 
     /// The detail and the advice.
@@ -371,8 +432,8 @@ impl Assessment {
         self.limits.iter().filter(move |it| it.configured || !has_failed)
     }
 
-    /// Adds the findings, warnings and configured limits of the run in `directory`. Its gaps and errors are not added,
-    /// because other runs can make up for them. A finding is replaced only by its confirmation.
+    /// Adds what no other run removes from the run in `directory`: its findings, its warnings, and the gaps and limits
+    /// that are [closed by nothing](ClosedBy::Nothing). A finding is replaced only by its confirmation.
     pub fn absorb(&mut self, other: &Self, directory: &Path) {
         let located = |run: &Option<PathBuf>| Some(run.as_deref().unwrap_or(directory).to_owned());
         for finding in &other.findings {
@@ -393,8 +454,20 @@ impl Assessment {
                 });
             }
         }
-        for limit in other.limits.iter().filter(|limit| limit.configured) {
-            if !self.limits.contains(limit) {
+        for gap in other.gaps.iter().filter(|it| it.closed_by() == ClosedBy::Nothing) {
+            if self.gaps.iter().all(|known| known.name != gap.name) {
+                self.gaps.push(Gap {
+                    run: located(&gap.run),
+                    ..gap.clone()
+                });
+            }
+        }
+        for limit in other
+            .limits
+            .iter()
+            .filter(|it| it.closed_by() == ClosedBy::Nothing)
+        {
+            if !self.limits.iter().any(|known| known.covers(limit)) {
                 self.limits.push(limit.clone());
             }
         }
@@ -404,13 +477,15 @@ impl Assessment {
     pub fn runs(&self) -> impl Iterator<Item = &Path> {
         let findings = self.findings.iter().map(|it| &it.run);
         let all = findings.chain(self.warnings.iter().map(|it| &it.run));
-        all.filter_map(Option::as_deref)
+        all.chain(self.gaps.iter().map(|it| &it.run))
+            .filter_map(Option::as_deref)
     }
 
     /// Records that the evidence in the directory `from` has moved.
     pub fn relocate(&mut self, from: &Path, to: &Path) {
         let findings = self.findings.iter_mut().map(|it| &mut it.run);
-        for run in findings.chain(self.warnings.iter_mut().map(|it| &mut it.run)) {
+        let all = findings.chain(self.warnings.iter_mut().map(|it| &mut it.run));
+        for run in all.chain(self.gaps.iter_mut().map(|it| &mut it.run)) {
             if run.as_deref() == Some(from) {
                 *run = Some(to.to_owned());
             }

@@ -15,7 +15,7 @@
 //! | [`bug_report`] | describes a violation for the maintainers of the system |
 //! | [`serve`] | serves the store to a local browser |
 //!
-//! All of them start their runs through `executor`. `campaign` imports `hunt`, which imports `shrink`.
+//! All of them start their runs through `executor`, and combine their results in `merged`. `campaign` imports `hunt`, which imports `shrink`.
 
 pub mod bisect;
 mod blame;
@@ -29,6 +29,7 @@ pub mod controls;
 mod executor;
 pub mod hunt;
 pub mod known_bugs;
+mod merged;
 pub mod mutants;
 pub mod repro;
 #[cfg(test)]

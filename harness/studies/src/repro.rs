@@ -18,6 +18,7 @@ use crate::executor::retention::results_in;
 use crate::executor::{Stored, run_alone, test_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::merged::Merged;
 use crate::output;
 use crate::report::redraw::read_results;
 use crate::rerun;
@@ -134,7 +135,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
         without_verdict: 0,
         same_error: 0,
     };
-    let mut exit = Exit::Pass;
+    let (mut exit, mut merged) = (Exit::Pass, Merged::default());
     // A violation outranks a crash in the same run.
     let error = was
         .error_of_system()
@@ -143,7 +144,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
         let Stored {
             results, directory, ..
         } = run_alone(&mut test_command(&test)?, "the run")?;
-        found.assessment.absorb(&results.assessment, &directory);
+        merged.add(&results, &directory);
         exit = exit.worst(run::exit(results.verdict));
         match results.verdict {
             RunVerdict::Violation => found.violations += 1,
@@ -176,6 +177,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
         }
         output::note(output::paragraph(&said, 0, output::width()).trim_end());
     }
+    found.assessment = merged.assessment();
     output::print(&match options.json {
         true => serde_json::to_string(&found).expect("counts are plain data") + "\n",
         false => unexpected(&found.assessment, &was) + &text(&found),

@@ -129,7 +129,7 @@ impl Report {
             candidates: if has_range { search.candidates } else { Vec::new() },
             commits: search.commits.into_iter().map(tested).collect(),
             other_bugs: observed.other_bugs,
-            assessment: observed.assessment,
+            assessment: observed.merged.assessment(),
             directory: directory.to_owned(),
         };
         (report.outcome, report.exit, report.reason) = report.conclude(end);

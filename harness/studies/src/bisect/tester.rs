@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use rustix::process::{Signal, kill_process_group};
 use serde::Serialize;
-use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
@@ -22,6 +21,7 @@ use crate::executor::status::Status;
 use crate::executor::{Batches, Priority, Stored, retention, test_command};
 use crate::exit::Exit;
 use crate::failure::Failure;
+use crate::merged::Merged;
 use crate::output;
 use crate::test_file::Test;
 
@@ -72,7 +72,7 @@ pub(super) struct Evidence {
 pub(super) struct Observed {
     pub(super) commits: BTreeMap<String, Evidence>,
     pub(super) other_bugs: Vec<OtherBug>,
-    pub(super) assessment: Assessment,
+    pub(super) merged: Merged,
 }
 
 /// The repository and the test.
@@ -172,9 +172,9 @@ impl Tester<'_> {
         let Observed {
             commits,
             other_bugs,
-            assessment,
+            merged,
         } = &mut self.observed;
-        assessment.absorb(&run.results.assessment, &run.directory);
+        merged.add(&run.results, &run.directory);
         let others = Occurrence::all(&run.results)
             .into_iter()
             .filter(|it| !self.bug.explains(it));
@@ -202,7 +202,7 @@ impl Tester<'_> {
         let kept = commits.values().filter_map(|it| it.run.as_deref());
         let kept = kept
             .chain(other_bugs.iter().map(|it| &*it.run))
-            .chain(assessment.runs());
+            .chain(merged.runs());
         retention::prune(&self.test.store, &Vec::from_iter(kept));
     }
 }

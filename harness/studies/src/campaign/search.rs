@@ -155,7 +155,7 @@ pub(super) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
         results.assessment.absorb(&assessment, Path::new(""));
         results.assessment.limits = assessment.limits;
         // A finding hides that the hunt lacks evidence, and one run's gaps are not those of the hunt.
-        results.assessment.gaps = Vec::from_iter(record.evidence_gap());
+        results.assessment.gaps = Vec::from_iter(record.evidence_gap().into_iter().chain(assessment.gaps));
         let errors = record
             .failed
             .iter()

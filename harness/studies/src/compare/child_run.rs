@@ -12,14 +12,18 @@ use super::plan::PlannedRun;
 use crate::executor::stalls::repeat_if_stalled;
 use crate::executor::{Batches, Finished, Stored, test_command};
 use crate::failure::Result;
+use crate::merged::Merged;
 use crate::store::{ComparisonFolder, RunFolder};
 use crate::test_file::Test;
 
 /// By system, what its runs observed.
-pub(super) type Assessments = BTreeMap<String, Assessment>;
+pub(super) type Assessments = BTreeMap<String, Merged>;
 
-/// The advice for a limit that a setting causes names an option that only `run` has.
-pub(super) fn correct_advice(assessments: &mut Assessments) {
+/// The assessment of each system.
+pub(super) fn conclude(merged: Assessments) -> BTreeMap<String, Assessment> {
+    let mut assessments =
+        BTreeMap::from_iter(merged.into_iter().map(|(system, it)| (system, it.assessment())));
+    // The advice for a limit that a setting causes names an option that only `run` has.
     let limits = assessments.values_mut().flat_map(|it| &mut it.limits);
     for advice in limits
         .filter(|it| it.name == "setting")
@@ -27,6 +31,7 @@ pub(super) fn correct_advice(assessments: &mut Assessments) {
     {
         advice.push_str(" to `splitbrain run`; `compare` uses the defaults of the system file");
     }
+    assessments
 }
 
 /// A finished run.
@@ -62,7 +67,7 @@ impl ChildRun {
             assessments
                 .entry(system.to_owned())
                 .or_default()
-                .absorb(&results.assessment, directory);
+                .add(results, directory);
         }
     }
 
@@ -103,7 +108,7 @@ impl ChildRun {
             });
             run.ok = results.ops.ok;
             run.faults_scheduled = results.faults_scheduled as u64;
-            run.faults_proven = results.faults.iter().filter(|fault| fault.proven).count() as u64;
+            run.faults_proven = results.faults.iter().filter(|fault| fault.took_effect()).count() as u64;
         }
         run
     }

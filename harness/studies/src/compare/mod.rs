@@ -322,10 +322,9 @@ impl<'a> Field<'a> {
             runs,
             mut notes,
             mut failovers_ms,
-            mut assessments,
+            assessments,
             ..
         } = self;
-        child_run::correct_advice(&mut assessments);
         for (entrant, times_ms) in failovers_ms.iter_mut().enumerate() {
             if pools.iter().any(|of_shape| of_shape[entrant].overloaded > 0) {
                 times_ms.clear();
@@ -396,7 +395,7 @@ impl<'a> Field<'a> {
         };
         let scenarios = scenarios::matrix(&of_shared_faults, faults_scheduled > 0, columns);
         let mut comparison = DetailedComparison::new(base, scenarios, details);
-        comparison.assessments = assessments;
+        comparison.assessments = child_run::conclude(assessments);
         let qualifications = headline::qualifications(&comparison, overloaded);
         comparison.reason += &qualifications;
         Ok(comparison)

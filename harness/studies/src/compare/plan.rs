@@ -163,7 +163,12 @@ impl ComparisonOptions {
         let mut assessments = Assessments::new();
         for entrant in &mut entrants {
             if let Some(limit) = paced.skip_inapplicable_modes(entrant, seed) {
-                assessments.entry(entrant.label()).or_default().limits.push(limit);
+                assessments
+                    .entry(entrant.label())
+                    .or_default()
+                    .lasting
+                    .limits
+                    .push(limit);
             }
         }
         let mut runs = Vec::new();

@@ -312,7 +312,7 @@ mod tests {
     use splitbrain_reports::results::{ClaimVerdict, RunVerdict, StalenessFigures};
 
     use super::*;
-    use crate::compare::child_run::ChildRun;
+    use crate::compare::child_run::{Assessments, ChildRun};
     use crate::executor::Stored;
 
     fn row(read_mode: &str, claim: &str, held: &str) -> Row {
@@ -360,6 +360,7 @@ mod tests {
             .map(|it| (it.summary.clone(), crate::samples::run(&[it])));
         for (sentence, results) in runs.chain([("lead term 7".to_owned(), crate::samples::warned())]) {
             let mut comparison = DetailedComparison::from(comparison());
+            let mut merged = Assessments::new();
             for (results, directory) in [(results, "first"), (crate::samples::run(&[]), "second")] {
                 let stored = Stored {
                     results,
@@ -371,8 +372,9 @@ mod tests {
                     stored: Some(stored),
                     stderr: String::new(),
                 };
-                child.add_to(&mut comparison.assessments, "raft");
+                child.add_to(&mut merged, "raft");
             }
+            comparison.assessments = crate::compare::child_run::conclude(merged);
             let stored = serde_json::from_str(&serde_json::to_string(&comparison).unwrap()).unwrap();
             let text = text(&stored, Path::new("page"), 200);
             assert!(

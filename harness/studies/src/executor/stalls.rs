@@ -5,22 +5,23 @@
 use std::time::Duration;
 
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::assessment::ClosedBy;
 use splitbrain_reports::results::RunResults;
 
 use super::Stored;
 use crate::failure::Result;
 use crate::output;
-use crate::verdict::evidence::{RECOVERED, SERVICE_RESUMED};
 
 /// How many runs are repeated at most. The rest of the machine is idle meanwhile.
 const REPEATS_MAX: u32 = 3;
 
 /// Repeats a run once if it stalled on a busy host, and returns the run that counts. That has the warnings of both.
 ///
-/// A run with a finding or an error is not repeated, so a repetition can only close gaps.
+/// A run is repeated only if it has nothing but gaps that another run can close.
 pub(crate) fn repeat_if_stalled(first: Stored, repeat: impl FnOnce() -> Result<Stored>) -> Stored {
     let (results, observed) = (&first.results, &first.results.assessment);
-    let has_only_gaps = observed.findings.is_empty() && observed.errors.is_empty();
+    let is_closable = observed.gaps.iter().all(|it| it.closed_by() != ClosedBy::Nothing);
+    let has_only_gaps = observed.findings.is_empty() && observed.errors.is_empty() && is_closable;
     if !results.stalled_on_busy_host || results.interrupted || !has_only_gaps {
         return first;
     }
@@ -47,13 +48,16 @@ pub(crate) fn has_worked(results: &RunResults) -> bool {
 
 /// Whether a run ended without showing either that its cluster recovered, or that it never does.
 pub(crate) fn is_stalled(results: &RunResults) -> bool {
-    let is_late = results.evidence.iter().any(|it| it.name == RECOVERED && !it.met);
+    let is_late = results
+        .evidence
+        .iter()
+        .any(|it| it.prevents_pass() && ClosedBy::of(&it.name) == ClosedBy::Repetition);
     // A system may refuse to serve once its files are corrupted.
     let is_refusing = results
         .assessment
         .gaps
         .iter()
-        .any(|it| it.name == SERVICE_RESUMED)
+        .any(|it| it.closed_by() == ClosedBy::Repetition)
         && results
             .faults
             .iter()
@@ -97,6 +101,8 @@ impl<T: Clone> Stalls<T> {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_reports::assessment::Gap;
+
     use super::*;
     use crate::failure::Failure;
     use crate::samples;
@@ -121,6 +127,12 @@ mod tests {
         for finding in samples::findings() {
             assert!(!is_repeated(stored("first", true, samples::run(&[finding]))));
         }
+        let mut unchecked = samples::run(&[]);
+        unchecked
+            .assessment
+            .gaps
+            .push(Gap::new("history-checked", "", None));
+        assert!(!is_repeated(stored("first", true, unchecked)));
         let warned = || stored("first", true, samples::warned());
         let repeated = repeat_if_stalled(warned(), pass);
         assert!(repeated.directory.ends_with("second"));

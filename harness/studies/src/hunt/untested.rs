@@ -1,16 +1,14 @@
-//! What no run of a hunt has tested yet. A single run reports such a gap itself, but a hunt removes its `unknown` runs.
+//! What no run of a hunt has tested yet. Each run tests only some of its read modes, workloads and types of fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Gap;
-use splitbrain_reports::results::{ClaimVerdict, JOINT, RunResults};
+use splitbrain_reports::results::{ClaimVerdict, FaultRecord, JOINT, RunResults};
 
 use super::field::Field;
 use super::record::UNFINISHED;
 use super::{HuntOptions, loads};
-use crate::verdict::evidence::{DATA_ON_DISK, IDLE_DISK_FAULT, OF_CONFIGURATION};
 
 #[derive(Debug, Default)]
 pub(super) struct Untested {
@@ -24,14 +22,12 @@ pub(super) struct Untested {
     workloads: Vec<&'static str>,
     /// Whether the user has named the workloads, so that a pass requires each.
     requires_workloads: bool,
-    /// Why disk faults could not affect the data of a run.
-    off_disk: Option<String>,
+    /// By type, why a fault had no effect.
+    no_effect: BTreeMap<String, String>,
     /// The types of fault that took effect in no complete run.
     kinds: Vec<FaultKind>,
     /// Those that the user has named.
     requested: Vec<FaultKind>,
-    /// By name, the conditions that runs have had, each with its gap unless a run has met it.
-    conditions: BTreeMap<String, Option<Gap>>,
     /// Whether the user has selected strategies, which need not use every read mode and type of fault.
     is_partial: bool,
 }
@@ -71,54 +67,26 @@ impl Untested {
         if !is_complete {
             return;
         }
-        for condition in results
-            .evidence
-            .iter()
-            .filter(|it| it.required && OF_CONFIGURATION.contains(&it.name.as_str()))
-        {
-            let detail = format!(
-                "In every run, {}{}.",
-                condition.detail,
-                condition
-                    .advice
-                    .as_ref()
-                    .map_or_else(String::new, |it| format!("; {it}"))
-            );
-            let gap = self.conditions.entry(condition.name.clone());
-            let gap = gap.or_insert_with(|| Some(Gap::new(UNFINISHED, detail, condition.advice.clone())));
-            gap.take_if(|_| condition.met);
-        }
         let decided = results
             .claims
             .iter()
             .filter(|it| it.verdict != ClaimVerdict::Unknown);
         let decided = BTreeSet::from_iter(decided.flat_map(|it| it.read_mode.split(JOINT)));
         self.read_modes.retain(|mode| !decided.contains(mode));
-        let off_disk = results
-            .evidence
+        let reason = |it: &FaultRecord| Some((it.kind.clone(), it.no_effect.clone()?));
+        self.no_effect.extend(results.faults.iter().filter_map(reason));
+        let effective = results
+            .faults
             .iter()
-            .find(|it| it.name == DATA_ON_DISK && !it.met);
-        let is_off_disk = off_disk.is_some();
-        self.off_disk = off_disk.map(|it| it.detail.clone()).or(self.off_disk.take());
-        if !self.needs_faults
-            || results
-                .faults
-                .iter()
-                .any(|it| it.proven && it.rejection.is_none())
-        {
+            .filter(|it| it.took_effect() && it.rejection.is_none());
+        let effective = BTreeSet::from_iter(effective.map(|it| it.kind.as_str()));
+        if !self.needs_faults || !effective.is_empty() {
             self.workloads.retain(|name| Some(*name) != workload);
             self.modes_without_faults.retain(|mode| !decided.contains(mode));
         }
-        let took_effect = |kind: FaultKind| {
-            results
-                .faults
-                .iter()
-                .any(|it| it.kind == kind.name() && it.proven && it.rejection.is_none())
-                && (kind != FaultKind::Upgrade || has_upgraded_all(results))
-                && !was_idle(kind, results)
-        };
-        self.kinds
-            .retain(|kind| !took_effect(*kind) || is_off_disk && kind.needs().contains(&Facility::Disks));
+        self.kinds.retain(|kind| {
+            !effective.contains(kind.name()) || *kind == FaultKind::Upgrade && !has_upgraded_all(results)
+        });
     }
 
     pub(super) fn gaps(&self) -> Vec<Gap> {
@@ -148,19 +116,15 @@ impl Untested {
                 Some(fix),
             )
         });
-        let needs_disks = self
-            .requested_kinds()
-            .any(|kind| kind.needs().contains(&Facility::Disks));
-        let off_disk = self.off_disk.iter().filter(|_| needs_disks && !self.is_partial);
-        let off_disk = off_disk
-            .map(|detail| Gap::new(UNFINISHED, format!("In a run with disk faults, {detail}."), None));
-        self.conditions
-            .values()
-            .flatten()
-            .cloned()
-            .chain(off_disk)
-            .chain(of_names)
-            .collect()
+        // This gap does not depend on the strategies, because the fault was injected.
+        let without_effect = kinds.iter().filter_map(|kind| {
+            let detail = format!(
+                "In a run, {kind} had no effect, because {}.",
+                self.no_effect.get(*kind)?
+            );
+            Some(Gap::new(UNFINISHED, detail, None))
+        });
+        without_effect.chain(of_names).collect()
     }
 
     /// Sentences about the rest, which does not prevent a pass.
@@ -201,12 +165,6 @@ impl Untested {
     }
 }
 
-/// Whether the disk faults of this type affected no request. The detail of that limit begins with the type.
-fn was_idle(kind: FaultKind, results: &RunResults) -> bool {
-    let mut limits = results.assessment.limits.iter();
-    limits.any(|it| it.name == IDLE_DISK_FAULT && it.detail.split(' ').next() == Some(kind.name()))
-}
-
 /// An upgrade changes the version of its node even if another fault prevents the proof of the restart.
 fn has_upgraded_all(results: &RunResults) -> bool {
     let upgrades = results
@@ -218,14 +176,12 @@ fn has_upgraded_all(results: &RunResults) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-    use splitbrain_reports::assessment::{Finding, FindingKind, Limit};
-    use splitbrain_reports::results::FaultRecord;
+    use splitbrain_reports::assessment::{Finding, FindingKind};
 
     use super::*;
     use crate::samples;
 
-    fn run(read_mode: &str, kind: FaultKind, (condition, met): (&str, bool)) -> RunResults {
+    fn run(read_mode: &str, kind: FaultKind) -> RunResults {
         let mut results = samples::run(&[Finding::new(FindingKind::Violation, read_mode, "", "")]);
         results.claims[0].verdict = ClaimVerdict::Valid;
         results.faults = vec![FaultRecord {
@@ -233,8 +189,6 @@ mod tests {
             proven: true,
             ..FaultRecord::default()
         }];
-        let condition = json!({"name": condition, "met": met, "required": true, "detail": ""});
-        results.evidence = vec![serde_json::from_value(condition).unwrap()];
         results
     }
 
@@ -263,22 +217,24 @@ mod tests {
             untested.learn(&results, Some("set"), is_complete);
             Vec::from_iter(untested.gaps().into_iter().map(|it| it.detail)).join(" ")
         };
-        let terms = |met| (OF_CONFIGURATION[0], met);
-        let gaps = gaps_after(run("a", Kill, terms(true)), false);
+        let gaps = gaps_after(run("a", Kill), false);
         assert!(gaps.contains("a or b") && gaps.contains("workload set"), "{gaps}");
-        let gaps = gaps_after(run("a", Kill, terms(false)), true);
+        let gaps = gaps_after(run("a", Kill), true);
         assert!(
-            ["every run", "mode b;", "fault power;"]
-                .iter()
-                .all(|it| gaps.contains(it)),
+            ["mode b;", "fault power;"].iter().all(|it| gaps.contains(it)),
             "{gaps}"
         );
-        assert!(gaps_after(run("b", Power, (DATA_ON_DISK, false)), true).contains("fault power;"));
-        let mut rejected = run("b", Power, terms(true));
+        let mut idle = run("b", Power);
+        idle.faults[0].no_effect = Some("n1 has no files".to_owned());
+        let gaps = gaps_after(idle, true);
+        assert!(
+            gaps.contains("fault power;") && gaps.contains("because n1 has no files"),
+            "{gaps}"
+        );
+        let mut rejected = run("b", Power);
         rejected.faults[0].rejection = Some(String::new());
         assert!(gaps_after(rejected, true).contains("fault power;"));
-        assert_eq!(gaps_after(run("b", Power, terms(true)), true), "");
-        assert_eq!(gaps_after(run("b", Power, terms(false)), true), "");
+        assert_eq!(gaps_after(run("b", Power), true), "");
         assert_eq!(
             untested.omissions(),
             ["Faults that no complete run tested: pause."]
@@ -292,7 +248,7 @@ mod tests {
             ..Untested::default()
         };
         let mut awaits_after = |nodes: [&str; 2]| {
-            let mut results = run("a", FaultKind::Upgrade, ("", true));
+            let mut results = run("a", FaultKind::Upgrade);
             let upgrade = |node: &str| FaultRecord {
                 nodes: vec![node.to_owned()],
                 ..results.faults[0].clone()
@@ -317,31 +273,11 @@ mod tests {
             ..Untested::default()
         };
         assert!(untested.omissions()[0].contains("complete run with a fault: set."));
-        let mut results = run("a", FaultKind::Kill, ("", true));
+        let mut results = run("a", FaultKind::Kill);
         for (proven, open) in [(false, (1, 2)), (true, (0, 0))] {
             results.faults[0].proven = proven;
             untested.learn(&results, Some("set"), true);
             assert_eq!((untested.gaps().len(), untested.omissions().len()), open);
         }
-    }
-
-    #[test]
-    fn a_disk_fault_that_affected_no_request_is_untested() {
-        let kind = FaultKind::SlowDisk;
-        let mut untested = Untested {
-            kinds: vec![kind],
-            ..Untested::default()
-        };
-        let mut results = run("a", kind, ("", true));
-        results.assessment.limits = vec![Limit::of_run(
-            IDLE_DISK_FAULT,
-            format!("{kind} delayed no sync"),
-            None,
-        )];
-        untested.learn(&results, None, true);
-        assert_eq!(untested.kinds, [kind]);
-        results.assessment.limits.clear();
-        untested.learn(&results, None, true);
-        assert!(untested.kinds.is_empty());
     }
 }

@@ -20,6 +20,7 @@ use crate::executor::{Stored, run_alone, run_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;
+use crate::merged::Merged;
 use crate::names;
 use crate::output::{self, Table};
 
@@ -129,14 +130,14 @@ fn find(bug: &KnownBug, options: &KnownBugsOptions) -> Result<Found> {
     for version in [bug.affected, bug.unaffected] {
         fetch::provide(catalog::system(&bug.system_in(version))?)?;
     }
-    let mut assessment = Assessment::default();
+    let mut merged = Merged::default();
     let mut run = |version: &str, told: &[&str], seed: u64| {
         output::note(&format!(
             "{} {}, seed {seed} ...",
             bug.system,
             with(version, told)
         ));
-        run(bug, (version, told), seed, options, &mut assessment)
+        run(bug, (version, told), seed, options, &mut merged)
     };
     let mut affected_runs = Vec::new();
     for seed in (options.seed..).take(options.runs as usize) {
@@ -170,7 +171,7 @@ fn find(bug: &KnownBug, options: &KnownBugsOptions) -> Result<Found> {
         found: is_shown && unaffected_runs.iter().all(|ran| ran.verdict == RunVerdict::Pass),
         affected_runs,
         unaffected_runs,
-        assessment,
+        assessment: merged.assessment(),
     })
 }
 
@@ -180,7 +181,7 @@ fn run(
     (version, told): (&str, &[&str]),
     seed: u64,
     options: &KnownBugsOptions,
-    all: &mut Assessment,
+    all: &mut Merged,
 ) -> Result<Ran> {
     let store = &options.store;
     let mut command = run_command()?;
@@ -197,7 +198,7 @@ fn run(
     let Stored {
         results, directory, ..
     } = run_alone(&mut command, &format!("the run of {} {version}", bug.system))?;
-    all.absorb(&results.assessment, &directory);
+    all.add(&results, &directory);
     let report = directory.join("report.html");
     Ok(Ran {
         seed,

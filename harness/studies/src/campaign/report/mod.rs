@@ -24,7 +24,6 @@ use super::partition::Partition;
 use super::setup::Setup;
 use super::tracker::{Bug, Event, Ledger, State};
 use crate::failure::Result;
-use crate::verdict::evidence::lasting_identity;
 
 /// Everything that is reported about a nightly run, in any format.
 #[derive(Clone, Debug)]
@@ -257,7 +256,7 @@ impl Report {
 
     fn add_events(&mut self, events: &[Event]) {
         let (mut warnings, mut skipped) = (BTreeSet::new(), BTreeSet::new());
-        let mut limit_kinds = BTreeSet::new();
+        let mut limits: Vec<(&String, &Limit)> = Vec::new();
         let mut gaps: BTreeMap<&String, &String> = BTreeMap::new();
         for event in events {
             match event {
@@ -268,7 +267,10 @@ impl Report {
                     self.notes
                         .push(format!("{summary}; see {} of this campaign run", run.display()));
                 }
-                Event::Limit { system, limit } if limit_kinds.insert((system, kind_of(limit))) => {
+                Event::Limit { system, limit }
+                    if !limits.iter().any(|(of, it)| *of == system && it.covers(limit)) =>
+                {
+                    limits.push((system, limit));
                     let scope = if limit.configured {
                         ""
                     } else {
@@ -369,15 +371,6 @@ impl Report {
             limits: &self.limits,
         };
         serde_json::to_string(&all).expect("a report is plain data") + "\n"
-    }
-}
-
-/// What identifies a limit across runs, whose nodes, counts and error messages differ.
-fn kind_of(limit: &Limit) -> String {
-    match lasting_identity(limit) {
-        _ if limit.configured => limit.sentence(),
-        Some(identity) => format!("{identity:?}"),
-        None => limit.detail.replace(|c: char| c.is_ascii_digit(), ""),
     }
 }
 

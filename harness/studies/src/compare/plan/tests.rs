@@ -243,7 +243,11 @@ fn a_default_read_mode_is_skipped_if_the_faults_break_its_assumption() {
             .iter()
             .all(|mode| mode.name != "lease")
     );
-    assert!(skipping.assessments["raft"].limits[0].detail.contains("lease"));
+    assert!(
+        skipping.assessments["raft"].lasting.limits[0]
+            .detail
+            .contains("lease")
+    );
     assert!(plan("raft --nodes 3").unwrap().assessments.is_empty());
     assert!(plan("raft --nodes 3 --nemesis clock --read-mode lease").is_err());
 }

@@ -148,7 +148,12 @@ impl Selection {
                     child.iter().for_each(|child| child.add_to(assessments, &label));
                     match child {
                         Some(child) => {
-                            column.add(job, &child, directory, assessments.entry(label).or_default());
+                            column.add(
+                                job,
+                                &child,
+                                directory,
+                                &mut assessments.entry(label).or_default().lasting,
+                            );
                         }
                         None => column.skip(&label, &job.group, "the comparison was interrupted"),
                     }

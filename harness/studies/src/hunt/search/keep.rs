@@ -36,7 +36,10 @@ impl Search<'_> {
         if let Err(failure) = adopt(&mut found, results, run, self.directory) {
             self.status.print(&format!("error: {failure}"));
         }
-        found.run.iter().for_each(|to| self.observed.relocate(run, to));
+        found
+            .run
+            .iter()
+            .for_each(|to| self.observed.all.relocate(run, to));
         self.record.found = Some(found);
     }
 
@@ -101,7 +104,7 @@ impl Search<'_> {
             .found
             .run
             .iter()
-            .for_each(|to| self.observed.relocate(run, to));
+            .for_each(|to| self.observed.all.relocate(run, to));
         self.record.found.get_or_insert_with(|| finding.found.clone());
         self.findings.push(finding);
     }
@@ -125,7 +128,10 @@ impl Search<'_> {
         {
             self.status.print(&format!("error: {failure}"));
         }
-        found.run.iter().for_each(|to| self.observed.relocate(run, to));
+        found
+            .run
+            .iter()
+            .for_each(|to| self.observed.all.relocate(run, to));
         self.findings[at].other_runs.extend(found.run);
         self.findings[at].variants.push(variant);
     }

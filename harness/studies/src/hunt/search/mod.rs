@@ -232,7 +232,7 @@ impl<'a> Search<'a> {
         self.executor.cancel();
         // A run may have ended meanwhile, or have been cancelled while it repeated an accelerated finding.
         for run in runs_in(&self.directory.join(TRIED)) {
-            results_in(&run).inspect(|results| self.observed.add(results, &run));
+            results_in(&run).inspect(|results| self.observed.add_cancelled(results, &run));
         }
         if let Some((
             Stored {

@@ -71,7 +71,7 @@ impl Search<'_> {
             );
             let unchecked = unchecked_run(&self.directory.join(TRIED), trial.seed);
             if let Some(run) = &unchecked {
-                self.observed.add_unchecked(run, "it ended without results");
+                self.observed.add_unchecked(run);
             }
             if child.was_interrupted {
                 return Ok(false);
@@ -93,11 +93,11 @@ impl Search<'_> {
             return Ok(false);
         };
         let (results, run) = (&stored.results, stored.directory.clone());
-        self.observed.add(results, &run);
+        let is_overdue = self.overdue.as_ref().is_some_and(|runs| runs.contains(&run));
+        self.observed.add(results, &run, is_overdue);
         self.finished.insert(run.clone());
         self.finished
             .extend(stored.faster_run.iter().map(|it| it.directory.clone()));
-        self.observed.track_stall(results, &run);
         stored
             .faster_run
             .iter()
@@ -126,8 +126,6 @@ impl Search<'_> {
         if is_complete {
             self.observed.add_complete(results, &run);
         }
-        let is_overdue = self.overdue.as_ref().is_some_and(|runs| runs.contains(&run));
-        self.observed.add_ending(results, &run, is_overdue);
         let has_lost_service = results.assessment.findings.iter().any(is_lost_service);
         let is_effective = is_complete && is_checked && !has_lost_service;
         self.effort
@@ -221,7 +219,6 @@ impl Search<'_> {
                     self.discard(&earlier);
                 }
             }
-            // `Untested` reports the gaps that no other run closes.
             _ => self.discard(&run),
         }
         false
@@ -229,7 +226,7 @@ impl Search<'_> {
 
     /// Removes a run, unless it holds the evidence of something that was observed.
     pub(super) fn discard(&self, run: &Path) {
-        if self.observed.runs().all(|kept| kept != run) {
+        if self.observed.all.runs().all(|kept| kept != run) {
             remove(run);
         }
     }
@@ -286,7 +283,7 @@ impl Search<'_> {
         let kept: Vec<&Path> = failed
             .chain(found)
             .chain(self.incomplete.as_deref())
-            .chain(self.observed.runs())
+            .chain(self.observed.all.runs())
             .collect();
         prune(&self.directory.join(TRIED), &kept);
         let _ = fs::remove_dir(self.directory);

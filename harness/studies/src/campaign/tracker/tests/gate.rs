@@ -274,7 +274,7 @@ fn limits_are_reported_and_fail_no_gate() {
         Limit::of_configuration("setting", "snapshots are off", None),
         Limit::of_run("idle", "n1 was idle", None),
         Limit::of_run("idle", "n2 was idle", None),
-        Limit::of_run("idle", "the disk was idle", None),
+        Limit::of_run("idle-disk", "the disk was idle", None),
     ];
     let system = || "store".to_owned();
     story.on("a").nights[0].1.extend(limits.map(|limit| Event::Limit {
