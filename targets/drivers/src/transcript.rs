@@ -34,12 +34,20 @@ pub(crate) async fn omitted<T>(work: impl Future<Output = T>) -> T {
 
 /// Notes a request. `text` is called only while a transcript is recorded.
 pub fn sent(text: impl FnOnce() -> String) {
-    let _ = LINES.try_with(|lines| lines.borrow_mut().push(format!("> {}", redact(&text()))));
+    add('>', text);
 }
 
 /// Notes a response.
 pub fn received(text: impl FnOnce() -> String) {
-    let _ = LINES.try_with(|lines| lines.borrow_mut().push(format!("< {}", redact(&text()))));
+    add('<', text);
+}
+
+fn add(direction: char, text: impl FnOnce() -> String) {
+    let _ = LINES.try_with(|lines| {
+        lines
+            .borrow_mut()
+            .push(format!("{direction} {}", redact(&text())))
+    });
 }
 
 /// The beginning of a response, on one line and without secrets, for an error message.

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use splitbrain_drivers::secrets::redact;
 use splitbrain_nemesis::process::last_lines;
 use splitbrain_systems::Task;
 use tokio::time::{Instant, sleep};
@@ -12,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::exec::{End, Execution};
 use super::nodes::Cluster;
 use super::supervisor::REPEAT_DELAY;
+use crate::config::rerun::quoted;
 use crate::failure::{Failure, Result, host};
 
 /// How many of its last lines an error quotes.
@@ -70,6 +72,11 @@ impl Logged<'_> {
             }
         }
     }
+}
+
+/// The words of a command as a shell takes them. Secrets are masked first, because quoting would change them.
+pub(crate) fn shown(words: &[String]) -> String {
+    Vec::from_iter(words.iter().map(|word| quoted(&redact(word)))).join(" ")
 }
 
 /// The error for a command, with the end of its `output`.

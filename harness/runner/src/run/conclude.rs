@@ -347,9 +347,7 @@ impl<'a> Conclusion<'a> {
         all.extend(limits::of_replaced_keys(test, self.examined.counts.total));
         all.extend(self.recorded.after.client_exception.clone());
         if test.has_own_workload() {
-            all.extend(crate::user_workload::generator::short_secret_limit(
-                &splitbrain_drivers::secrets::known(),
-            ));
+            all.extend(secrets::short_secret_limit());
         }
         all.extend(limits::of_failed_loads(
             &self.recorded.log.state().effects,
@@ -514,7 +512,7 @@ impl<'a> Conclusion<'a> {
 
     fn store(mut self) -> (RunResults, Vec<String>) {
         let (test, directory, run) = (self.test, self.directory, &self.examined.run);
-        let mut results = secrets::redacted_results(self.results);
+        let mut results = secrets::masked_results(self.results);
         let mut written = vec![
             // The schedule and the time limit may have been adapted since the file was first written.
             RunFolder::write(&directory.test_json(), test.to_json().as_bytes()),
@@ -529,7 +527,7 @@ impl<'a> Conclusion<'a> {
         ];
         if let Some(acceleration) = &self.acceleration {
             let json = serde_json::to_value(acceleration).expect("it is plain data");
-            let json = secrets::redacted(json, false).to_string();
+            let json = secrets::masked_document(json).to_string();
             written.push(RunFolder::write(&directory.speed(), json.as_bytes()));
         }
         if !test.schedule.events.is_empty() {

@@ -274,7 +274,7 @@ fn inside(
     let dropped = limits.finish();
     let recorded = recorded.inspect_err(|failure| {
         // There is nothing to judge; the files still say why. Ignore a second failure.
-        let results = store::secrets::redacted_results(abandoned(test, failure, faster_run));
+        let results = store::secrets::masked_results(abandoned(test, failure, faster_run));
         let _ = crate::report::write::store_results(folder, &results);
         match reporting {
             // The results carry the finding of the faster run.

@@ -4,6 +4,7 @@ use splitbrain_drivers::secrets::redact;
 use splitbrain_systems::{NodePlan, Task};
 
 use super::preflight::Exchange;
+use crate::cluster::command::shown;
 
 /// Those of the first node, and of each other node that runs different programs. `source` is the text of the system file.
 pub(super) fn describe(plans: &[NodePlan], source: &str) -> Vec<Exchange> {
@@ -21,10 +22,7 @@ pub(super) fn describe(plans: &[NodePlan], source: &str) -> Vec<Exchange> {
         {
             continue;
         }
-        let command = |task: &Task| {
-            let words: Vec<_> = task.words.iter().map(|word| redact(word)).collect();
-            shlex::try_join(words.iter().map(AsRef::as_ref)).unwrap_or_default()
-        };
+        let command = |task: &Task| shown(&task.words);
         let files = plan.files.iter().map(|(path, content, _)| {
             (
                 "file",

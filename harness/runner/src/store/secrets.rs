@@ -1,4 +1,7 @@
-//! Removes the secrets that templates read from the environment from what a run stores.
+//! Masks secrets in what a run stores: its documents, the data in its history, and the files of its nodes.
+//!
+//! A secret is masked in all free text. In a name or in data, only a long one is, because a short one may occur there by
+//! chance, and masking it could change the verdict.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -7,12 +10,14 @@ use std::path::Path;
 
 use memchr::memmem;
 use serde_json::Value;
-use splitbrain_drivers::secrets::{known, redact};
+use splitbrain_drivers::secrets::{MASK, known, redact};
+use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::RunResults;
 
 use super::{RunFolder, system_files};
 
 const CHUNK_BYTES: usize = 1 << 20;
+const LONG_BYTES_MIN: usize = 16;
 
 /// Overwrites each secret in the files that nodes and commands wrote. They must have exited.
 pub(crate) fn erase(run: &RunFolder) -> io::Result<()> {
@@ -30,47 +35,74 @@ pub(crate) fn erase(run: &RunFolder) -> io::Result<()> {
     }
     let mut faults = String::new();
     for line in fs::read_to_string(run.nemesis())?.lines() {
-        faults += &(redacted(serde_json::from_str(line)?, false).to_string() + "\n");
+        faults += &(masked_document(serde_json::from_str(line)?).to_string() + "\n");
     }
     fs::write(run.nemesis(), faults).and(masked)
 }
 
 /// The results without secrets. They quote commands and logs.
-pub(crate) fn redacted_results(results: RunResults) -> RunResults {
+pub(crate) fn masked_results(results: RunResults) -> RunResults {
     if known().is_empty() {
         return results;
     }
     // The command has no value from the environment, and a weak secret may equal one of its words.
     let command = results.command.clone();
-    let document = redacted(
-        serde_json::to_value(results).expect("results are plain data"),
-        false,
-    );
+    let document = masked_document(serde_json::to_value(results).expect("results are plain data"));
     RunResults {
         command,
         ..serde_json::from_value(document).expect("only free text has changed")
     }
 }
 
-/// Redacts the strings in a document. A name stays as it is, because a weak secret may equal one, but a log line is never a name.
-pub(crate) fn redacted(value: Value, is_log: bool) -> Value {
-    let is_name = |text: &str| !is_log && text.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
+/// A document without secrets.
+pub(crate) fn masked_document(value: Value) -> Value {
+    masked(value, Content::Unknown, &known())
+}
+
+/// A value as the history stores it. A result may quote a server's error, and that may quote a secret.
+pub(crate) fn masked_data(value: Value) -> Value {
+    masked(value, Content::Data, &known())
+}
+
+/// The limit of a workload program that could return a secret that is not masked.
+pub(crate) fn short_secret_limit() -> Option<Limit> {
+    known().iter().any(|it| it.len() < LONG_BYTES_MIN).then(|| {
+        let detail =
+            format!("secrets shorter than {LONG_BYTES_MIN} bytes are not masked in the workload's results");
+        Limit::of_configuration("short-secret", detail, Some("use longer ones".to_owned()))
+    })
+}
+
+/// What the strings of a value are.
+#[derive(Clone, Copy, PartialEq)]
+enum Content {
+    Data,
+    Text,
+    /// Each is a name if it looks like one.
+    Unknown,
+}
+
+fn masked(value: Value, content: Content, secrets: &[String]) -> Value {
+    let is_name = |text: &str| text.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
+    let without_long = |text: String| {
+        let long = secrets.iter().filter(|secret| secret.len() >= LONG_BYTES_MIN);
+        long.fold(text, |text, secret| text.replace(secret, MASK))
+    };
+    let field = |(name, value): (String, Value)| match (content, name.as_str()) {
+        (Content::Data, _) => (without_long(name), masked(value, content, secrets)),
+        (_, "last_lines" | "log" | "details" | "rejection") => (name, masked(value, Content::Text, secrets)),
+        _ => (name, masked(value, Content::Unknown, secrets)),
+    };
     match value {
-        Value::String(text) if !is_name(&text) => redact(&text).into(),
+        Value::String(text) if content == Content::Data || content == Content::Unknown && is_name(&text) => {
+            without_long(text).into()
+        }
+        Value::String(text) => redact(&text).into(),
         Value::Array(elements) => elements
             .into_iter()
-            .map(|element| redacted(element, is_log))
+            .map(|it| masked(it, content, secrets))
             .collect(),
-        Value::Object(fields) => {
-            let field = |(name, value): (String, Value)| {
-                let value = redacted(
-                    value,
-                    ["last_lines", "log", "details", "rejection"].contains(&name.as_str()),
-                );
-                (name, value)
-            };
-            fields.into_iter().map(field).collect()
-        }
+        Value::Object(fields) => fields.into_iter().map(field).collect(),
         other => other,
     }
 }
@@ -102,6 +134,20 @@ fn overwrite(path: &Path, secrets: &[String]) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_long_secret_is_masked_in_data_and_in_names() {
+        let secrets = ["token-of-the-workload", "wk7"].map(str::to_owned);
+        let data = serde_json::json!({"token-of-the-workload": ["token-of-the-workload is over its quota", "wk7 too"]});
+        assert_eq!(
+            masked(data, Content::Data, &secrets),
+            serde_json::json!({"[secret]": ["[secret] is over its quota", "wk7 too"]})
+        );
+        assert_eq!(
+            masked(secrets.to_vec().into(), Content::Unknown, &secrets),
+            serde_json::json!(["[secret]", "wk7"])
+        );
+    }
 
     #[test]
     fn a_secret_is_overwritten_across_chunks_and_links_are_not_followed() {

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use splitbrain_drivers::secrets::redact;
 use splitbrain_reports::assertions::{Assertion, Status, Violation};
 use splitbrain_reports::assessment::{Finding, FindingKind};
 
@@ -19,7 +18,6 @@ const ASSERTIONS_MAX: usize = 20_000;
 const DOUBTS_MAX: usize = 5;
 const LINES_MAX: usize = 100;
 const NAME_CHARS_MAX: usize = 500;
-pub(super) const DETAILS_CHARS_MAX: usize = 4_000;
 
 /// The results of a suite.
 #[derive(Clone, Debug, Default)]
@@ -141,8 +139,8 @@ impl Ledger {
         };
         if taken.is_none() {
             self.doubt(format!(
-                "a line of SDK output is not a valid message: {:.120}",
-                redact(line)
+                "a line of SDK output is not a valid message: {}",
+                crate::output::shortened(line)
             ));
         }
     }
@@ -204,9 +202,7 @@ impl Ledger {
                 } else {
                     "no details".to_owned()
                 };
-                self.fail(kind, id, &|| {
-                    violation(format!("{:.DETAILS_CHARS_MAX$}", redact(&details)))
-                });
+                self.fail(kind, id, &|| violation(details.clone()));
             }
             Some(false) => {
                 assertion.failures += 1;

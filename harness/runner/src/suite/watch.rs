@@ -10,11 +10,12 @@ use splitbrain_nemesis::process::last_lines;
 use splitbrain_reports::assertions::Violation;
 
 use super::Context;
-use super::ledger::{DETAILS_CHARS_MAX, Ledger};
+use super::ledger::Ledger;
 use super::tail::Tail;
 use crate::cluster::{exec, sdk};
 use crate::store::LOGS;
 
+const DETAILS_CHARS_MAX: usize = 4_000;
 const LOG_LINES: usize = 20;
 /// No program writes a line of this length with NUL bytes in it, but the gap in an oversized log reads like one.
 const GAP_MIN: usize = 4_096;
@@ -48,7 +49,7 @@ impl Context {
         Violation {
             at_ns: self.clock.now_ns(),
             place,
-            details,
+            details: format!("{:.DETAILS_CHARS_MAX$}", redact(&details)),
             log,
             faults: Vec::new(),
         }
@@ -138,13 +139,7 @@ impl<'a> Watcher<'a> {
                         .iter()
                         .filter(|pattern| pattern.is_match(line))
                     {
-                        let violation = || {
-                            context.violation(
-                                *node,
-                                format!("{:.DETAILS_CHARS_MAX$}", redact(line)),
-                                &node_logs,
-                            )
-                        };
+                        let violation = || context.violation(*node, line.to_owned(), &node_logs);
                         ledger.forbid(pattern.as_str(), line, &violation);
                     }
                 });

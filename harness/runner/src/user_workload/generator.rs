@@ -6,47 +6,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
-use splitbrain_drivers::secrets::{MASK, known};
-use splitbrain_reports::assessment::Limit;
 
 use super::process::{Process, STEP_TIMEOUT};
+use crate::store::secrets::masked_data;
 use crate::workload::ops::{Effect, Op};
 use crate::workload::{OpGenerator, Thread};
 
 /// The limit on the number of operation names, each of which is kept until the process exits.
 const NAMES_MAX: usize = 1000;
-
-/// A shorter secret may equal a part of the data, and masking it could change the verdict.
-const SECRET_BYTES_MIN: usize = 16;
-
-/// The limit of a workload program that could return a secret that is not masked.
-pub(crate) fn short_secret_limit(secrets: &[String]) -> Option<Limit> {
-    secrets.iter().any(|it| it.len() < SECRET_BYTES_MIN).then(|| {
-        let detail =
-            format!("secrets shorter than {SECRET_BYTES_MIN} bytes are not masked in the workload's results");
-        Limit::of_configuration("short-secret", detail, Some("use longer ones".to_owned()))
-    })
-}
-
-/// A value as the history stores it. A result may quote a server's refusal, and that may quote a secret.
-fn masked(value: Value, secrets: &[String]) -> Value {
-    let mask = |text: String| {
-        let long = secrets.iter().filter(|secret| secret.len() >= SECRET_BYTES_MIN);
-        long.fold(text, |text, secret| text.replace(secret, MASK))
-    };
-    match value {
-        Value::String(text) => mask(text).into(),
-        Value::Array(elements) => elements
-            .into_iter()
-            .map(|element| masked(element, secrets))
-            .collect(),
-        Value::Object(fields) => fields
-            .into_iter()
-            .map(|(name, value)| (mask(name), masked(value, secrets)))
-            .collect(),
-        other => other,
-    }
-}
 
 #[derive(Clone, Deserialize)]
 struct Generated {
@@ -143,7 +110,7 @@ impl Generator {
         ];
         Some(Op {
             f,
-            value: masked(value, &known()),
+            value: masked_data(value),
             request: Some(
                 request
                     .into_iter()
@@ -190,7 +157,7 @@ impl OpGenerator for Generator {
         self.names.insert(op.f, true);
         self.results.insert(thread, result.clone());
         self.completed.entry(thread).and_modify(|count| *count += 1);
-        Ok(masked(result.clone(), &known()))
+        Ok(masked_data(result.clone()))
     }
 
     fn last(&mut self, thread: Thread, _before: Option<&Value>) -> Option<Op> {
@@ -217,23 +184,5 @@ impl OpGenerator for Generator {
     fn unread(&self) -> Option<String> {
         let (name, _) = self.names.iter().find(|(_, has_succeeded)| !**has_succeeded)?;
         Some(format!("no `{name}` operation succeeded"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn only_a_long_secret_is_masked_in_a_result() {
-        let secrets = ["token-of-the-workload", "wk7"].map(str::to_owned);
-        assert!(short_secret_limit(&secrets).is_some() && short_secret_limit(&secrets[..1]).is_none());
-        let result = json!({"token-of-the-workload": ["token-of-the-workload is over its quota", "wk7"]});
-        assert_eq!(
-            masked(result, &secrets),
-            json!({"[secret]": ["[secret] is over its quota", "wk7"]})
-        );
     }
 }

@@ -14,7 +14,6 @@ use nix::unistd::Pid;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use splitbrain_clock::real;
-use splitbrain_drivers::secrets::redact;
 use splitbrain_systems::Task;
 
 /// The time limit of a request for an operation.
@@ -170,8 +169,8 @@ impl Process {
                 (Some(error), _) => format!("`{kind}` failed\n{error}"),
                 (None, Ok(response)) => return Ok(response),
                 (None, Err(error)) => {
-                    let line = redact(self.line.trim_end());
-                    format!("its response to `{kind}` is `{line:.200}`: {error}; {PROTOCOL}")
+                    let line = crate::output::shortened(self.line.trim_end());
+                    format!("its response to `{kind}` is `{line}`: {error}; {PROTOCOL}")
                 }
             },
         };

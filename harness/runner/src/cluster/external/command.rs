@@ -14,8 +14,7 @@ use nix::unistd::Pid;
 use splitbrain_drivers::secrets::redact;
 use splitbrain_systems::Task;
 
-use crate::cluster::command::describe_failure;
-use crate::config::rerun::quoted;
+use crate::cluster::command::{describe_failure, shown};
 use crate::utc::Utc;
 
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -26,12 +25,6 @@ const OUTPUT_BYTES_MAX: u64 = 64 << 10;
 /// How many of its last lines an error quotes.
 const LAST_LINES: usize = 3;
 
-/// The command as a shell takes it, without its secrets.
-pub(super) fn line(task: &Task) -> String {
-    let words: Vec<String> = task.words.iter().map(|word| quoted(&redact(word))).collect();
-    words.join(" ")
-}
-
 /// Runs the `command` of a task in `dir`, and returns its exit code if that is among the `expected` ones.
 pub(super) fn run(
     task: &Task,
@@ -40,7 +33,7 @@ pub(super) fn run(
     logs: &Path,
     expected: &[i32],
 ) -> Result<i32, String> {
-    let (line, began) = (line(task), Utc::now().readable());
+    let (line, began) = (shown(&task.words), Utc::now().readable());
     if !dir.is_dir() {
         return Err(format!(
             "cannot run `{line}`: the system file's directory {} does not exist; restore it",

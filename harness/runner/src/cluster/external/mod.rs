@@ -17,7 +17,6 @@ use std::time::{Duration, Instant};
 
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::Configured;
-use splitbrain_drivers::secrets::redact;
 use splitbrain_drivers::settings::Hosts;
 use splitbrain_nemesis::commands::{FaultCommands, Target};
 use splitbrain_nemesis::node::Node;
@@ -29,6 +28,7 @@ use splitbrain_systems::{
 
 pub use self::heal::heal;
 use self::pending::Pending;
+use super::command::shown;
 use super::deployment::{Deployment, Kind};
 use super::nodes::Cluster;
 use crate::config::test_file::Test;
@@ -229,17 +229,10 @@ impl External {
 
     /// Everything that a command depends on, as a shell takes it.
     fn script(&self, task: &Task) -> String {
-        let variable =
-            |(name, value): &(String, String)| rerun::quoted(&format!("{name}={}", redact(value))) + " ";
-        let (directory, env): (_, String) = (
-            self.spec.folder.to_string_lossy(),
-            task.env.iter().map(variable).collect(),
-        );
-        format!(
-            "cd {} && env {env}{}",
-            rerun::quoted(&directory),
-            command::line(task)
-        )
+        let env = task.env.iter().map(|(name, value)| format!("{name}={value}"));
+        let words = Vec::from_iter(env.chain(task.words.iter().cloned()));
+        let directory = rerun::quoted(&self.spec.folder.to_string_lossy());
+        format!("cd {directory} && env {}", shown(&words))
     }
 
     fn confirm(&self, injection: &Injection) -> std::result::Result<bool, String> {
@@ -258,7 +251,7 @@ impl External {
         if self.confirm(injection)? {
             return Err(format!(
                 "`confirm` still finds it in effect after `{}`",
-                command::line(&heal)
+                shown(&heal.words)
             ));
         }
         has_exited?;
