@@ -154,6 +154,8 @@ pub enum ClosedBy {
     MetCondition,
     /// Any complete run without it.
     AnyRun,
+    /// The same, but the schedule of its run causes it. A hunt generates its schedules, and has conditions for them as a whole.
+    AnySchedule,
 }
 
 impl ClosedBy {
@@ -162,15 +164,31 @@ impl ClosedBy {
     pub fn of(name: &str) -> Self {
         match name {
             "recovered" | "service-resumed" => Self::Repetition,
-            "clients-moved" | "commands-during-faults" | "corruption-read" | "terms-reported" => Self::MetCondition,
-            // The run ended early or was starved.
-            "accelerated" | "interrupted" | "speed-sustained" | "stopped-early" | "suite-completed"
-            // Its schedule tested too little.
-            | "clock-bound" | "failover" | "faults-reached-system" | "faults-scheduled" | "faults-took-effect"
-            | "nodes-upgraded" | "triggers-fired" | "upgrade"
-            // Its load did.
-            | "availability" | "availability-tested" | "claim-decided" | "final-reads" | "replicas-compared" | "served"
-            | "served-after-faults" | "served-before-faults" | "writes-read-back" => Self::AnyRun,
+            "clients-moved" | "commands-during-faults" | "corruption-read" | "terms-reported" => {
+                Self::MetCondition
+            }
+            "accelerated"
+            | "availability"
+            | "availability-tested"
+            | "claim-decided"
+            | "final-reads"
+            | "interrupted"
+            | "replicas-compared"
+            | "served"
+            | "served-after-faults"
+            | "speed-sustained"
+            | "stopped-early"
+            | "suite-completed"
+            | "writes-read-back" => Self::AnyRun,
+            "clock-bound"
+            | "failover"
+            | "faults-reached-system"
+            | "faults-scheduled"
+            | "faults-took-effect"
+            | "nodes-upgraded"
+            | "served-before-faults"
+            | "triggers-fired"
+            | "upgrade" => Self::AnySchedule,
             _ => Self::Nothing,
         }
     }
@@ -351,7 +369,7 @@ impl Limit {
     #[must_use]
     pub fn closed_by(&self) -> ClosedBy {
         match ClosedBy::of(&self.name) {
-            by @ (ClosedBy::MetCondition | ClosedBy::AnyRun) if !self.configured => by,
+            by if by != ClosedBy::Repetition && !self.configured => by,
             _ => ClosedBy::Nothing,
         }
     }

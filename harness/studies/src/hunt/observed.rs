@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use splitbrain_reports::assessment::{Assessment, Gap, Limit, Warning};
+use splitbrain_reports::assessment::{Assessment, ClosedBy, Gap, Limit, Warning};
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use super::record::Record;
@@ -106,6 +106,14 @@ impl Observed {
     /// The assessment of the hunt that has this record. The detail of each gap is a paragraph of its summary.
     pub(super) fn assessment(&self, record: &Record) -> Assessment {
         let mut assessment = self.all.assessment();
+        // `Effort`, `Untested` and the record decide whether the schedules have tested enough.
+        for gap in assessment
+            .gaps
+            .extract_if(.., |it| it.closed_by() == ClosedBy::AnySchedule)
+        {
+            let detail = format!("no complete run met `{}`; in the first, {}", gap.name, gap.detail);
+            assessment.limits.push(Limit::of_run(&gap.name, detail, None));
+        }
         for gap in &mut assessment.gaps {
             let place = match &gap.run {
                 Some(run) => format!("In the run {}", run.display()),
@@ -189,6 +197,20 @@ mod tests {
         assert_eq!(outcome(false, true, false), (Exit::Pass, 1));
         assert_eq!(outcome(true, true, false), (Exit::Unknown, 1));
         assert_eq!(outcome(true, false, false), (Exit::Unknown, 0));
+    }
+
+    #[test]
+    fn a_gap_of_every_run_is_a_limit_only_if_the_schedules_cause_it() {
+        for (name, expected) in [
+            ("failover", (Exit::Pass, 1)),
+            ("claim-decided", (Exit::Unknown, 0)),
+        ] {
+            let (mut observed, mut results) = (Observed::default(), samples::run(&[]));
+            results.assessment.gaps.push(Gap::new(name, "", None));
+            observed.add(&results, Path::new("run"), false);
+            let assessment = assessment(&observed);
+            assert_eq!((exit(&assessment), assessment.limits.len()), expected);
+        }
     }
 
     #[test]
