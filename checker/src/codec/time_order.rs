@@ -17,12 +17,10 @@ impl Imported {
         let mut latest_ns = FxHashMap::default();
         for call in &mut calls.calls {
             let latest_ns: &mut u64 = latest_ns.entry(call.process.clone()).or_default();
-            let mut time_ns = |event: u64| {
-                *latest_ns = self.recorded_ns[event as usize].max(*latest_ns);
-                *latest_ns
-            };
-            call.invoked_ns = time_ns(call.events.0);
-            call.completed_ns = call.events.1.map(time_ns);
+            call.invoked_ns = self.recorded_ns[call.events.0 as usize].max(*latest_ns);
+            let completed_ns = |event: u64| self.recorded_ns[event as usize].max(call.invoked_ns);
+            call.completed_ns = call.events.1.map(completed_ns);
+            *latest_ns = call.completed_ns.unwrap_or(call.invoked_ns);
         }
         let mut versions = Vec::from_iter(calls.calls.iter().zip(&self.versions_of_calls));
         versions.sort_by_key(|(call, _)| call.invoked_ns);

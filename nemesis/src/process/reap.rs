@@ -132,9 +132,10 @@ impl NodeProcess {
         let was_denied = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty())
             && self.memory_restored.is_none_or(|at| at.elapsed() < 2 * LATE_EXIT);
         // The last lines may precede the injection, and omit the other logs.
-        let since_denial = was_denied
-            .then(|| self.logs_at_denial.lines())
-            .unwrap_or_default();
+        let since_denial = match was_denied {
+            true => self.logs_at_denial.lines(),
+            false => Vec::new(),
+        };
         let had_no_memory =
             was_denied && Cause::Memory.is_named_by(&Message::of(status, &last_lines, &since_denial));
         let is_named = |line: &String| Cause::Memory.is_named_in(line);

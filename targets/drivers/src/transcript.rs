@@ -46,7 +46,7 @@ fn add(direction: char, text: impl FnOnce() -> String) {
     let _ = LINES.try_with(|lines| {
         lines
             .borrow_mut()
-            .push(format!("{direction} {}", redact(&text())))
+            .push(format!("{direction} {}", redact(&text())));
     });
 }
 

@@ -88,7 +88,7 @@ pub(super) fn check<'a>(
     methods.extend((wanted != Consistency::Session).then_some(Method::Sessions(Consistency::Session)));
     match by_versions {
         Some(_) if has_order || !Consistency::Sequential.implies(wanted) => {
-            methods.insert(0, Method::Versions)
+            methods.insert(0, Method::Versions);
         }
         Some(_) => methods.push(Method::Versions),
         None => methods.push(Method::Linearization),
@@ -215,7 +215,7 @@ pub(super) fn calls_of(history: &History, wanted: Consistency) -> Calls {
             }
             // A failure without an error counts as a failed comparison.
             (_, Outcome::Fail, _) => {
-                call.error = (op.error != Some(PRECONDITION_FAILED)).then_some(Datum::Nil)
+                call.error = (op.error != Some(PRECONDITION_FAILED)).then_some(Datum::Nil);
             }
             _ => {}
         }

@@ -148,7 +148,7 @@ impl<'a> Executor<'a> {
                 } else if !running.may_fail {
                     let violation =
                         self.context
-                            .violation(task.node, format!("it {how}"), &[running.execution.log()]);
+                            .violation(task.node, &format!("it {how}"), &[running.execution.log()]);
                     match task
                         .node
                         .map(Node)

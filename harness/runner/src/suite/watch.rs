@@ -36,7 +36,7 @@ pub(super) struct Watcher<'a> {
 
 impl Context {
     /// A violation that is seen now.
-    pub(super) fn violation(&self, node: Option<u16>, details: String, logs: &[PathBuf]) -> Violation {
+    pub(super) fn violation(&self, node: Option<u16>, details: &str, logs: &[PathBuf]) -> Violation {
         let place = node.map_or_else(
             || "on the clients' side".to_owned(),
             |node| format!("on {}", self.cluster.label(Node(node))),
@@ -49,7 +49,7 @@ impl Context {
         Violation {
             at_ns: self.clock.now_ns(),
             place,
-            details: format!("{:.DETAILS_CHARS_MAX$}", redact(&details)),
+            details: format!("{:.DETAILS_CHARS_MAX$}", redact(details)),
             log,
             faults: Vec::new(),
         }
@@ -117,7 +117,7 @@ impl<'a> Watcher<'a> {
                 }
                 tail.read(is_last || closed.contains(&tail.path), &mut |line| {
                     ledger.take_message(line, context.clock.now_ns(), &|details| {
-                        context.violation(*node, details, &all_logs)
+                        context.violation(*node, &details, &all_logs)
                     });
                 });
             }
@@ -139,7 +139,7 @@ impl<'a> Watcher<'a> {
                         .iter()
                         .filter(|pattern| pattern.is_match(line))
                     {
-                        let violation = || context.violation(*node, line.to_owned(), &node_logs);
+                        let violation = || context.violation(*node, line, &node_logs);
                         ledger.forbid(pattern.as_str(), line, &violation);
                     }
                 });
