@@ -159,6 +159,16 @@ fn a_result_that_repeats_the_argument_counts_unless_all_do() {
 }
 
 #[test]
+fn a_result_that_repeats_the_argument_counts_if_the_model_returns_it() {
+    let model = "def initial():\n    return None\ndef step(owner, op):\n    \
+        return (op.value, op.value) if owner is None else (owner, None)\n";
+    for (second, code) in [("nil", 0), ("2", 1)] {
+        let events = format!("0 invoke claim 1; 0 ok claim 1; 1 invoke claim 2; 1 ok claim {second}");
+        check_with_model(model, &events, code);
+    }
+}
+
+#[test]
 fn a_model_that_stores_an_unknown_result_proves_no_violation() {
     let model = "initial = tuple\ndef step(state, op):\n    \
         return (state, op.value in state) if op.f == 'has' else ((*state, op.result), op.result)\n";

@@ -122,9 +122,12 @@ impl Session {
     ) -> Result<Verdict, Stop> {
         let mut result = Ok(Verdict::Valid);
         self.transitions.begin(calls, &self.process.description.reads);
+        let assumed = self.transitions.without_result.clone();
         for part in self.partition(calls, deadline)? {
             if self.transitions.bytes > RETAINED_BYTES_MAX {
+                let with_result = std::mem::take(&mut self.transitions.with_result);
                 *self = Self::start(&self.launch).map_err(Stop::Error)?;
+                self.transitions.with_result = with_result;
                 self.transitions.begin(calls, &self.process.description.reads);
             }
             match self.search(calls, &part, limits, deadline) {
@@ -142,6 +145,10 @@ impl Session {
                 }
                 stop @ Err(_) => return stop,
             }
+        }
+        // An update that was assumed to have no result has one. Each repetition assumes that of fewer updates.
+        if !assumed.is_disjoint(&self.transitions.with_result) {
+            return self.check_parts(calls, limits, deadline);
         }
         result
     }

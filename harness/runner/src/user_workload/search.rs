@@ -59,7 +59,9 @@ pub(super) struct Transitions {
     /// Whether operations include their process. Without it, those of different processes share their transitions.
     has_processes: bool,
     /// The updates that have no result, because each completes with its own argument, as is usual in Jepsen.
-    without_result: BTreeSet<Arc<str>>,
+    pub(super) without_result: BTreeSet<Arc<str>>,
+    /// The operations for which the model has returned the recorded result, which shows that they have one.
+    pub(super) with_result: BTreeSet<Arc<str>>,
     /// The operations after which a state contained an unknown result.
     guessed: BTreeSet<u32>,
 }
@@ -79,6 +81,7 @@ impl Transitions {
         *self = Self {
             has_processes: self.has_processes || cause == Restart::Process,
             without_result: std::mem::take(&mut self.without_result),
+            with_result: std::mem::take(&mut self.with_result),
             ..Self::default()
         };
     }
@@ -92,6 +95,7 @@ impl Transitions {
             updates.partition(|call| call.answer.as_ref() == Some(&call.argument));
         let mut names = BTreeSet::from_iter(repeating.iter().map(|call| Arc::clone(&call.f)));
         others.iter().for_each(|call| _ = names.remove(&call.f));
+        names.retain(|name| !self.with_result.contains(name));
         if std::mem::replace(&mut self.without_result, names) != self.without_result {
             self.successors.clear();
         }
@@ -336,6 +340,9 @@ impl<'a> Search<'a> {
                     observed.is_none_or(|it| serde_json::to_value(it).is_ok_and(|it| is_same(&result, &it)))
                 }
             };
+            if is_observed && call.outcome == Outcome::Ok && !result.is_null() {
+                known.with_result.insert(Arc::clone(&call.f));
+            }
             let has_no_result = result.is_null() && known.without_result.contains(&call.f);
             successors.push((next, result, is_observed || has_no_result));
         }
