@@ -73,8 +73,8 @@ impl Fields {
         self.event_for(false)
     }
 
-    /// Converts the fields to an event. If it `is_verbatim`, the name of its operation keeps its case.
-    pub(super) fn event_for(mut self, is_verbatim: bool) -> Result<CallEvent, String> {
+    /// Converts the fields to an event. Unless it `keeps_case`, an all-uppercase operation name is lowercased.
+    pub(super) fn event_for(mut self, keeps_case: bool) -> Result<CallEvent, String> {
         // JSON and EDN readers disagree on which duplicate wins.
         if let Some(at) = self.again.iter().position(|again| *again) {
             return Err(format!("the op has more than one `{}`", NAMES[at]));
@@ -108,7 +108,7 @@ impl Fields {
         }
         let f: Arc<str> = match f {
             None if is_txn() => "txn".into(),
-            Some(Datum::Str(f) | Datum::Keyword(f) | Datum::Symbol(f)) => match plain_name(&f, is_verbatim) {
+            Some(Datum::Str(f) | Datum::Keyword(f) | Datum::Symbol(f)) => match plain_name(&f, keeps_case) {
                 Cow::Borrowed(_) => f,
                 Cow::Owned(plain) => plain.into(),
             },

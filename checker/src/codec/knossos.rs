@@ -231,7 +231,7 @@ fn parse(text: &str, collector: &mut Collector) -> Result<Option<CallEvent>, Str
             fields.set(name, value);
         }
     }
-    fields.event_for(collector.is_verbatim).map(Some)
+    fields.event_for(collector.keeps_case).map(Some)
 }
 
 fn datum(text: &str, collector: &mut Collector) -> Result<Option<Datum>, String> {

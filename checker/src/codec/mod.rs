@@ -266,11 +266,11 @@ pub fn read_bytes(bytes: &[u8], format: Format, name: &str) -> Result<Imported, 
 /// As [`read_file`].
 pub fn read_from(mut input: impl Read, format: Option<Format>, name: &str) -> Result<Imported, ReadError> {
     // A trait object avoids compiling the reader again for each caller.
-    read_any(&mut input, format, name, false)
+    read_any(&mut input, format, name, Reading::Jepsen)
 }
 
 /// Like [`read_from`], but without Jepsen's conventions for operations with known names: no key is taken out of a
-/// value, no name is lowercased, and no completion changes an argument or an outcome. Only successful calls have a result. This suits models
+/// value, and no completion changes an argument or an outcome. Only successful calls have a result. This suits models
 /// that are not built in.
 ///
 /// # Errors
@@ -280,14 +280,32 @@ pub fn read_verbatim(
     format: Option<Format>,
     name: &str,
 ) -> Result<Imported, ReadError> {
-    read_any(&mut input, format, name, true)
+    read_any(&mut input, format, name, Reading::Verbatim)
+}
+
+/// Like [`read_verbatim`], but an all-uppercase operation name is not lowercased.
+#[doc(hidden)]
+pub fn read_keeping_case(
+    input: &mut dyn Read,
+    format: Option<Format>,
+    name: &str,
+) -> Result<Imported, ReadError> {
+    read_any(input, format, name, Reading::KeepingCase)
+}
+
+/// Which conventions apply to the operations of a history.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reading {
+    Jepsen,
+    Verbatim,
+    KeepingCase,
 }
 
 fn read_any(
     input: &mut dyn Read,
     format: Option<Format>,
     name: &str,
-    is_verbatim: bool,
+    reading: Reading,
 ) -> Result<Imported, ReadError> {
     let failed = |(line, problem)| ReadError {
         file: name.to_owned(),
@@ -336,7 +354,8 @@ fn read_any(
         });
     }
     let mut collector = Collector {
-        is_verbatim,
+        is_verbatim: reading != Reading::Jepsen,
+        keeps_case: reading == Reading::KeepingCase,
         ..Collector::default()
     };
     let mut source = Source::new(input, MAX_BYTES);
@@ -365,6 +384,8 @@ struct Collector {
     marks: Marks,
     /// See [`read_verbatim`].
     is_verbatim: bool,
+    /// See [`read_keeping_case`].
+    keeps_case: bool,
 }
 
 impl Collector {
@@ -372,7 +393,7 @@ impl Collector {
     fn take(&mut self, fields: Fields, line: u64) -> Result<(), (u64, Problem)> {
         let marks = (fields.is_final, fields.seeks_to_beginning);
         let event = fields
-            .event_for(self.is_verbatim)
+            .event_for(self.keeps_case)
             .map_err(|why| (line, Problem::Shape(why)))?;
         self.push_marked(event, line, marks)
     }

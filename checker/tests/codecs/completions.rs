@@ -494,3 +494,13 @@ fn an_update_that_returns_false_does_not_count_as_applied() {
         assert_eq!(checked.is_err(), is_rejected);
     }
 }
+
+#[test]
+fn a_verbatim_reading_lowercases_an_uppercase_name() {
+    let text = ops(&[("INCR", "nil", "1")]);
+    let read = splitbrain_checker::codec::read_verbatim(text.as_bytes(), None, "history.edn").unwrap();
+    let Content::Calls(calls) = read.content else {
+        panic!("an EDN history consists of calls");
+    };
+    assert_eq!(&*calls.calls[0].f, "incr");
+}

@@ -149,6 +149,26 @@ fn a_model_receives_a_name_in_the_case_that_it_uses() {
 }
 
 #[test]
+fn a_name_is_lowercased_unless_the_model_spells_it_in_uppercase() {
+    for definition in [
+        "def is_query(f):\n    return f.startswith('le')",
+        "class F:\n    LEN = 'len'\ndef is_query(f):\n    return f == F.LEN",
+        "is_query = (lambda name: lambda f: f == name)('LEN')",
+        "class F:\n    @staticmethod\n    def test(f):\n        return f == 'LEN'\nit = F()\nis_query = lambda f: it.test(f)",
+    ] {
+        let model = format!(
+            "{definition}\ninitial = int\n\
+             def step(state, op):\n    return (state, state) if is_query(op.f) else (state + 1, None)\n"
+        );
+        check_with_model(
+            &model,
+            "0 invoke PUSH 5; 0 ok PUSH nil; 1 invoke LEN nil; 1 ok LEN 1",
+            0,
+        );
+    }
+}
+
+#[test]
 fn a_result_that_repeats_the_argument_counts_unless_all_do() {
     let model = "def initial():\n    return None\ndef step(state, op):\n    return op.value, state\n";
     check_with_model(

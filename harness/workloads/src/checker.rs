@@ -34,6 +34,11 @@ pub trait Checker: Sync {
         false
     }
 
+    /// Whether it receives an all-uppercase operation name as recorded, instead of in lowercase.
+    fn keeps_case(&self) -> bool {
+        false
+    }
+
     /// Whether a call reads or writes, if that is known only at run time. It overrides [`Ops::effect`](crate::Ops::effect).
     fn effect(&self, _call: &Call) -> Option<Effect> {
         None

@@ -59,6 +59,7 @@ impl Model {
     ) -> Result<Imported, ReadError> {
         match self {
             Self::BuiltIn(_) => codec::read_from(input, format, name),
+            Self::Custom(checker) if checker.keeps_case() => codec::read_keeping_case(input, format, name),
             Self::Custom(_) => codec::read_verbatim(input, format, name),
         }
     }

@@ -22,7 +22,7 @@ from decimal import Decimal
 from enum import Enum, EnumMeta
 from fractions import Fraction
 from random import Random
-from types import CodeType, FunctionType, GeneratorType, ModuleType
+from types import CellType, CodeType, FunctionType, GeneratorType, MethodType, ModuleType
 from typing import Any, NoReturn
 
 import splitbrain
@@ -143,14 +143,21 @@ def constants(roots: list[Any]) -> set[Any]:
             used = [item.__globals__.get(name) for name in names]
             roots += used + [vars(it).get(name) for it in used if isinstance(it, ModuleType) for name in names]
             roots += [item.__defaults__, getattr(item, "__wrapped__", None)]
+            roots += [cell.cell_contents for cell in item.__closure__ or () if cell != CellType()]
+        elif isinstance(item, (staticmethod, classmethod, MethodType)):
+            roots += [item.__func__, getattr(item, "__self__", None)]
         elif isinstance(item, EnumMeta):
             roots += [member.value for member in item.__members__.values()]  # type: ignore[var-annotated]
-        elif isinstance(item, (type, dict)):
-            roots += (item if isinstance(item, dict) else vars(item)).items()
+        elif isinstance(item, type):
+            roots += [*vars(item).values(), *item.__bases__]
+        elif isinstance(item, dict):
+            roots += item.items()
         elif isinstance(item, (tuple, list, set, frozenset, deque)):
             roots += item
         elif dataclasses.is_dataclass(item):
             roots += [getattr(item, field.name) for field in dataclasses.fields(item)]
+        elif hasattr(item, "__dict__") and not isinstance(item, ModuleType):
+            roots += [type(item), *vars(item).values()]
     return found
 
 
@@ -338,13 +345,15 @@ class Model:
         self.partitions: dict[Any, str] = {}
         # Whether two equal states have differed in the order of a dictionary, and whether `step` depends on that order.
         self.has_merged = self.is_ordered = False
-        self.constants = constants([getattr(workload, name, None) for name in ("step", "partition", "check")])
+        functions = ("initial", "step", "partition", "check")
+        self.constants = constants([getattr(workload, name, None) for name in functions])
 
     def decoded(self, op: Message) -> Message:
-        """The operation with the name that the model uses. Earlier releases lowercased names, as exports still do."""
-        name = op["f"]
+        """The operation with the name that the model uses, or else with `f`, which released models expect."""
+        op = dict(with_decimals(op))
+        name = op.pop("recorded_f", op["f"])
         spellings = (it for it in (name, name.lower(), name.upper()) if it in self.constants)
-        return {**with_decimals(op), "f": next(spellings, name)}
+        return {**op, "f": next(spellings, op["f"])}
 
     def describe(self) -> Message:
         defined = {name for name in vars(self.workload) if callable(getattr(self.workload, name))}

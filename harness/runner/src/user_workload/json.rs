@@ -1,5 +1,6 @@
 //! Operations as a workload's program receives them.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
@@ -10,7 +11,10 @@ use splitbrain_checker::history::Outcome;
 /// A call. Only one that succeeded has a result.
 #[derive(Serialize)]
 pub(super) struct Op<'a> {
-    f: &'a str,
+    /// An all-uppercase name is lowercased, as released programs expect, and `recorded_f` has the original.
+    f: Cow<'a, str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recorded_f: Option<&'a str>,
     value: Json<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     process: Option<Json<'a>>,
@@ -27,8 +31,14 @@ pub(super) struct Op<'a> {
 
 impl<'a> Op<'a> {
     pub(super) fn new(call: &'a Call, with_process: bool) -> Self {
+        let is_uppercase = call.f.contains(|c: char| c.is_ascii_uppercase())
+            && !call.f.contains(|c: char| c.is_ascii_lowercase());
         Self {
-            f: &call.f,
+            f: match is_uppercase {
+                true => call.f.to_ascii_lowercase().into(),
+                false => Cow::Borrowed(&call.f),
+            },
+            recorded_f: is_uppercase.then_some(&call.f),
             value: Json(&call.argument),
             process: with_process.then_some(Json(&call.process)),
             key: call.key.as_ref().map(Json),

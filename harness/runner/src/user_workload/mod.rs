@@ -181,6 +181,10 @@ impl Checker for Program {
         self.is_sequential
     }
 
+    fn keeps_case(&self) -> bool {
+        true
+    }
+
     fn effect(&self, call: &Call) -> Option<Effect> {
         Some(effect(self.described_reads.get().unwrap_or(&self.reads), &call.f))
     }
