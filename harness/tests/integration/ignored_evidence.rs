@@ -100,6 +100,9 @@ fn a_watch_counts_whatever_its_outcome() {
         0,
     );
     check("", &format!("{put}; {hung}"), 3);
+    // A concurrent watcher does not continue for the one that hangs.
+    let concurrent = "2 invoke watch 4 :final? true; 7 invoke watch 4 :final? true; 7 ok watch [[4 :k 1]]";
+    check("", &format!("{put}; {concurrent}; 2 info watch 4"), 3);
     check(
         "",
         &format!("{put}; {hung}; 7 invoke watch 4 :final? true; 7 ok watch [[4 :k 1]]"),

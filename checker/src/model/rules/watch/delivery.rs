@@ -20,9 +20,11 @@ pub(super) struct Delivery {
     earliest: Option<i64>,
     /// The revision at which each process would resume after its final watches.
     resumes_at: BTreeMap<Process, i64>,
-    /// The processes that have watched, and those whose last final watch did not succeed. A new process continues for one of these.
+    /// The processes that have watched.
     watchers: BTreeSet<Process>,
-    interrupted: Vec<Process>,
+    /// The processes whose last final watch did not succeed, each with the end of that watch. A process that begins
+    /// to watch later continues for one of these.
+    interrupted: Vec<(Process, u64)>,
     /// By the revision at which it would resume, each process whose last final watch advanced. A client that moves to
     /// another server continues there as a new process.
     advanced: BTreeMap<i64, Vec<Process>>,
@@ -76,15 +78,17 @@ impl Delivery {
     /// A final watch that did not succeed leaves its process behind, until it or a new process watches again.
     fn note_retry(&mut self, call: &Call, is_new: bool) {
         let from = call.argument.as_int();
-        if is_new && !self.interrupted.is_empty() {
-            let is_continued = |earlier: &Process| self.resumes_at.get(earlier).copied() == from;
-            let earlier = self.interrupted.iter().position(is_continued).unwrap_or(0);
-            self.resumes_at.remove(&self.interrupted.remove(earlier));
+        let continued = (self.interrupted.iter().enumerate())
+            .filter(|(_, (_, end_ns))| is_new && *end_ns <= call.invoked_ns)
+            .min_by_key(|(_, (earlier, _))| self.resumes_at.get(earlier).copied() != from);
+        if let Some((at, _)) = continued {
+            self.resumes_at.remove(&self.interrupted.remove(at).0);
         }
-        self.interrupted.retain(|process| *process != call.process);
+        self.interrupted.retain(|(process, _)| *process != call.process);
         if let Some(from) = from.filter(|_| call.outcome != Outcome::Ok) {
             self.resumes_at.entry(call.process.clone()).or_insert(from);
-            self.interrupted.push(call.process.clone());
+            let end_ns = call.completed_ns.unwrap_or(u64::MAX);
+            self.interrupted.push((call.process.clone(), end_ns));
         }
     }
 
