@@ -171,6 +171,7 @@ impl ClosedBy {
             | "availability"
             | "availability-tested"
             | "claim-decided"
+            | "disk-syncs"
             | "final-reads"
             | "interrupted"
             | "replicas-compared"

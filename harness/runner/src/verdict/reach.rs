@@ -10,6 +10,7 @@ use splitbrain_nemesis::grudge::CutShape;
 use splitbrain_nemesis::node::{Node, names};
 use splitbrain_nemesis::schedule::{FaultKind, FileOp};
 use splitbrain_reports::results::{Condition, FaultRecord};
+use splitbrain_service::wire::ErrorCode;
 
 use super::corruption::corrupts_minority;
 use super::evidence::{DATA_ELSEWHERE, FAULTS_REACHED_SYSTEM, TARGETS_RUNNING, condition};
@@ -107,9 +108,17 @@ impl Observed<'_> {
             let name = node.and_then(|node| self.history.nodes.get(usize::from(node.0)));
             first_half.contains(&op.invoked_ns) && name.is_some_and(|name| fault.nodes.contains(name))
         };
-        // A cas that finds another value was served.
-        let was_served =
-            |op: &Op| (op.outcome == Outcome::Ok || op.observed.is_some()) && op.end_ns() < period.end;
+        // A failed comparison and a conflict are responses of a running server.
+        let results = [
+            ErrorCode::PRECONDITION_FAILED,
+            ErrorCode::KEY_DOES_NOT_EXIST,
+            ErrorCode::TXN_CONFLICT,
+            ErrorCode::ABORT,
+        ];
+        let has_result = |op: &Op| {
+            op.observed.is_some() || op.error.is_some_and(|code| results.contains(&ErrorCode(code)))
+        };
+        let was_served = |op: &Op| (op.outcome == Outcome::Ok || has_result(op)) && op.end_ns() < period.end;
         let mut ops = self.history.ops.iter().filter(is_at_target).peekable();
         ops.peek().is_some() && ops.all(was_served)
     }
@@ -141,20 +150,47 @@ impl Observed<'_> {
         let all = [
             self.reached(faults),
             self.running(faults),
+            self.syncs(faults),
             self.possibly_elsewhere(faults),
         ];
         all.into_iter().filter(|condition| !condition.met)
     }
 
+    /// Whether this fault slowed the disks of a server that writes its files but never syncs them, as NATS does for minutes.
+    fn has_no_sync_to_delay(&self, fault: &FaultRecord) -> bool {
+        let targets = targets(fault);
+        fault.kind == FaultKind::SlowDisk.name()
+            && targets.iter().any(|node| self.files_of(*node).next().is_some())
+            && targets.iter().all(|node| self.missed_data(*node).is_none())
+            && self.files.iter().all(|event| event.op != FileOp::Fsync)
+    }
+
+    /// No other run could delay a sync either, so this is a limit.
+    fn syncs(&self, faults: &[FaultRecord]) -> Condition {
+        let problem = faults.iter().any(|it| self.has_no_sync_to_delay(it));
+        let problem = problem
+            .then(|| "slow-disk is untested, because no node synced a file during the load".to_owned());
+        Condition {
+            required: false,
+            ..condition("disk-syncs", "", problem.as_slice(), || {
+                "omit the fault".to_owned()
+            })
+        }
+    }
+
     /// Each injected type needs one fault with an effect.
     fn reached(&self, faults: &[FaultRecord]) -> Condition {
-        let mut seen = BTreeSet::from_iter(
-            faults
-                .iter()
-                .filter(|it| it.no_effect.is_none())
-                .map(|it| &it.kind),
-        );
-        let idle = Vec::from_iter(faults.iter().filter(|it| seen.insert(&it.kind)));
+        // The links of the clients, and each command of an existing cluster, are tested by no other variant.
+        let type_of = |fault: &FaultRecord| {
+            let is_distinct =
+                cuts_clients(fault) || self.test.is_external() && fault.kind == FaultKind::Action.name();
+            (fault.kind.clone(), is_distinct.then(|| fault.variant.clone()))
+        };
+        let effective = faults
+            .iter()
+            .filter(|it| it.no_effect.is_none() || self.has_no_sync_to_delay(it));
+        let mut seen = BTreeSet::from_iter(effective.map(type_of));
+        let idle = Vec::from_iter(faults.iter().filter(|it| seen.insert(type_of(it))));
         let problem = |fault: &&FaultRecord| {
             Some(format!(
                 "{} had no effect, because {}",

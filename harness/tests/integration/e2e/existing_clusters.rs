@@ -142,7 +142,7 @@ fn each_run_has_its_own_keys() {
 fn a_confirmed_fault_counts_only_if_it_affected_the_server() {
     let server = Server::start("prefixed");
     let workspace = workspace(server.1, &["pause one 1 4"]);
-    let run = "system.toml --nodes 1 --allow-external --schedule faults.toml --time-limit 6s --op-timeout 5s --keys 4 --rate 50";
+    let run = "system.toml --nodes 1 --allow-external --schedule faults.toml --time-limit 6s --op-timeout 5s --rate 50";
     let reason = |code| workspace.run(run, code).0.reason;
     assert_eq!(
         reason(3),

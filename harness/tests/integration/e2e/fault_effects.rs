@@ -85,3 +85,11 @@ fn a_disk_fault_needs_the_files_of_any_node_once() {
         "power had no effect, because n1 wrote nothing to the disk"
     );
 }
+
+#[test]
+#[ignore = "needs /dev/fuse; run make test-systems"]
+fn a_slow_disk_is_only_a_limit_if_no_node_syncs() {
+    let without_syncs = ONE_DATABASE.replace("sync {{ data }}/rows; ", "");
+    run(&without_syncs, &["slow-disk one 300ms 1s n4"], "", 0);
+    run(ONE_DATABASE, &["slow-disk one 300ms 1s n1"], "", 3);
+}
