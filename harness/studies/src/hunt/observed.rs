@@ -63,7 +63,7 @@ impl Observed {
 
     /// Opens a gap for a run that ended without results.
     pub(super) fn add_unchecked(&mut self, directory: &Path) {
-        let advice = "check its history.jsonl with `splitbrain check`, or hunt again with more memory, fewer --jobs or a lower `rate` in the system file";
+        let advice = "check it with `splitbrain check`, or hunt again with more memory, fewer --jobs or a lower `rate` in the system file";
         let detail = "the history was not checked, because the run ended without results";
         let mut run = Assessment::default();
         run.gaps
