@@ -320,7 +320,9 @@ impl<'a> Conclusion<'a> {
             }
         }
         if let Some(starved) = acceleration.and_then(|it| it.explain_starvation(&mut evidence)) {
-            gaps = vec![starved];
+            // A later run that sustains its speed closes only the gaps that starvation can cause.
+            gaps.retain(|gap| gap.name == crate::verdict::evidence::TARGETS_RUNNING);
+            gaps.insert(0, starved);
         }
         let mut gaps = findings::gaps(&results.claims, gaps, results.interrupted);
         // That the history was not read explains every other gap.
