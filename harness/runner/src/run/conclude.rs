@@ -256,9 +256,11 @@ impl<'a> Conclusion<'a> {
             }
             if let Some(culprit) = claim.shown_by.iter().find(|op| op.culprit) {
                 let op = history.position(culprit.index).and_then(|at| history.ops.get(at));
-                finding.operation = op
-                    .filter(|_| self.test.ops().is_none())
-                    .map(|op| register_operation(op.action).to_owned());
+                let register = op.filter(|_| self.test.ops().is_none());
+                finding
+                    .evidence
+                    .extend(register.and_then(|read| findings::possible_repetition(history, read)));
+                finding.operation = register.map(|op| register_operation(op.action).to_owned());
                 let modes = [&linearizable[..], &[claim.read_mode.as_str()]]
                     .concat()
                     .join(JOINT);

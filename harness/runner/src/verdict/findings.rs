@@ -1,6 +1,6 @@
 //! Turns checked claims into findings and gaps.
 
-use splitbrain_checker::history::{History, Op};
+use splitbrain_checker::history::{Action, History, Op, Outcome};
 use splitbrain_checker::lost_writes::missed;
 
 use splitbrain_reports::assessment::{Finding, FindingKind, Gap, MissedWrites};
@@ -65,5 +65,76 @@ pub(crate) fn missed_writes(history: &History, read_modes: &str) -> Option<Misse
         0 => (missed.skipped >= SKIPPED_WRITES_MIN || missed.writes >= MISSED_WRITES_MIN)
             .then_some(MissedWrites::Lost),
         _ => Some(MissedWrites::Survived),
+    }
+}
+
+/// A sentence if a read returned the value of an indeterminate update that had been seen and then replaced. A retry that
+/// applies an update twice looks like a loss of the write in between.
+pub(crate) fn possible_repetition(history: &History, read: &Op) -> Option<String> {
+    let value = read.observed??;
+    let of_key = || history.ops.iter().filter(|op| op.key == read.key);
+    let writes_it =
+        |op: &&Op| matches!(op.action, Action::Write { value: to } | Action::Cas { to, .. } if to == value);
+    let mut updates = of_key().filter(writes_it);
+    let update = updates
+        .next()
+        .filter(|op| op.outcome == Outcome::Info && updates.next().is_none())?;
+    let seen_ns = of_key()
+        .filter(|op| op.observed == read.observed)
+        .map(Op::end_ns)
+        .min()?;
+    let replaces_it =
+        |op: &Op| op.action != Action::Read && op.outcome == Outcome::Ok && op.invoked_ns > seen_ns;
+    of_key().find(|op| replaces_it(op) && op.end_ns() < read.invoked_ns)?;
+    let node = update
+        .node
+        .and_then(|node| history.nodes.get(usize::from(node.0)));
+    let place = node.map_or_else(String::new, |node| format!(" at {node}"));
+    Some(format!(
+        "the outcome of the update to {value}{place} is unknown, and it had been read before it was replaced, so a retry may have applied it twice"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_checker::history::{Key, ProcessId, Value};
+
+    use super::*;
+
+    #[test]
+    fn only_an_indeterminate_update_that_returns_suggests_a_repetition() {
+        let op = |at: u64, action, outcome, observed: Option<i64>| Op {
+            process: ProcessId(at),
+            key: Key(0),
+            action,
+            outcome,
+            invoked_ns: 10 * at,
+            completed_ns: Some(10 * at + 1),
+            observed: observed.map(|value| Some(Value(value))),
+            term: None,
+            version: None,
+            node: None,
+            served_by: None,
+            read_mode: None,
+            error: None,
+        };
+        let write = |value| Action::Write { value: Value(value) };
+        for (outcome, first_read, expected) in [
+            (Outcome::Info, 1, true),
+            (Outcome::Ok, 1, false),
+            (Outcome::Info, 7, false),
+        ] {
+            let ops = vec![
+                op(0, write(1), outcome, None),
+                op(1, Action::Read, Outcome::Ok, Some(first_read)),
+                op(2, write(2), Outcome::Ok, None),
+                op(3, Action::Read, Outcome::Ok, Some(1)),
+            ];
+            let history = History {
+                ops,
+                ..History::default()
+            };
+            assert_eq!(possible_repetition(&history, &history.ops[3]).is_some(), expected);
+        }
     }
 }
