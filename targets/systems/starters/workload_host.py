@@ -22,7 +22,14 @@ from decimal import Decimal
 from enum import Enum, EnumMeta
 from fractions import Fraction
 from random import Random
-from types import CellType, CodeType, FunctionType, GeneratorType, MethodType, ModuleType
+from types import (
+    CellType,
+    CodeType,
+    FunctionType,
+    GeneratorType,
+    MethodType,
+    ModuleType,
+)
 from typing import Any, NoReturn
 
 import splitbrain
