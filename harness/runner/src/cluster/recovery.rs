@@ -53,18 +53,26 @@ pub(crate) struct Limits {
     may_be_late: bool,
 }
 
+/// The time after which a cluster that took `start_up` to start counts as never recovering.
+pub(crate) fn recovery_time(system: &dyn System, scale: &TimeScale, start_up: Duration) -> Duration {
+    let timeout = scale.recovery_timeout(start_up);
+    scale
+        .recovery_time
+        .unwrap_or(match Profile::of(system).has_known_speed {
+            true => NEVER.max(3 * timeout),
+            false => NEVER_FOREIGN.max(2 * timeout),
+        })
+}
+
 impl Limits {
     /// The limits for a cluster that took `start_up` to start, after a `load` of that duration.
     pub(crate) fn new(system: &dyn System, scale: &TimeScale, start_up: Duration, load: Duration) -> Self {
         let timeout = scale.recovery_timeout(start_up);
-        let (timeout, never) = match Profile::of(system).has_known_speed {
-            true => (timeout, NEVER.max(3 * timeout)),
-            false => (
-                timeout.max(UNKNOWN_SPEED.min(load)),
-                NEVER_FOREIGN.max(2 * timeout),
-            ),
+        let never = recovery_time(system, scale, start_up);
+        let timeout = match Profile::of(system).has_known_speed {
+            true => timeout,
+            false => timeout.max(UNKNOWN_SPEED.min(load)),
         };
-        let never = scale.recovery_time.unwrap_or(never);
         let timeout = timeout.min(never);
         let total = match has_exact_status(system) {
             false => load.saturating_mul(LOADS_MAX).clamp(timeout, never),

@@ -157,7 +157,7 @@ impl Request<'_> {
             threads: Vec::new(),
             has_derived_time_limit: false,
             is_paced: false,
-            has_omitted_faults: false,
+            omission: None,
             unavailable_faults: Vec::new(),
             measured_failover_time: None,
             nemesis: Vec::new(),

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{Schedule, ScheduledFault, Sequence};
 
@@ -18,6 +19,16 @@ use crate::workload::mix_seed;
 const BASE_LONG_FAULTS: [Duration; 2] = [Duration::from_secs(3), Duration::ZERO];
 /// The same for a system that fails over. These faults also last until it has.
 const FAILOVER_LONG_FAULTS: [Duration; 2] = [Duration::from_secs(8), Duration::from_secs(4)];
+
+/// What a run awaited in vain after a fault, so that it omitted the later ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Omission {
+    /// The replicas did not converge.
+    Diverged,
+    /// A node did not serve its clients again.
+    Unserved,
+}
 
 /// Whether a schedule file or an option says when the faults occur.
 pub(crate) fn has_own_timing(test: &Test) -> bool {

@@ -19,6 +19,7 @@ use super::control::Control;
 use super::defaults::OK_OPS_MIN;
 use super::fault_weights::FaultWeights;
 use super::registry::registry;
+use super::sequence::Omission;
 use super::speed::Speed;
 use crate::failure::{Failure, Result};
 use crate::host::HostFacts;
@@ -151,9 +152,9 @@ pub struct Test {
     /// Whether it has the default schedule, whose faults wait for the cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_paced: bool,
-    /// Whether the rest of that schedule was omitted, because the replicas did not converge after a fault.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_omitted_faults: bool,
+    /// Why the rest of that schedule was omitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) omission: Option<Omission>,
     /// The faults that `--nemesis all` omitted on this host, in sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unavailable_faults: Vec<String>,

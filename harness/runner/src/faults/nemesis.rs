@@ -21,6 +21,7 @@ use super::holding::Holder;
 use super::pacing::{self, Observer, Pacer, Serving};
 use super::quiet::Quiet;
 use crate::cluster::nodes::Cluster;
+use crate::cluster::recovery::recovery_time;
 use crate::cluster::view::View;
 use crate::config::sequence::has_own_timing;
 use crate::config::test_file::Test;
@@ -165,7 +166,7 @@ impl Context {
             && !self.scale.is_base
             && !has_own_timing(&self.test);
         // The loss is recorded by then, and remains a finding after the restart.
-        let limit = || pacing::recovery_time(&self.test, &self.scale, self.start_up) + REPEAT_TIME;
+        let limit = || recovery_time(self.administrator.system, &self.scale, self.start_up) + REPEAT_TIME;
         match applies && pacing::serving(step.waited, cluster) == Serving::Refused && step.waited < limit() {
             true => Hold::Keep,
             false => Hold::Release,
@@ -201,7 +202,15 @@ impl Context {
         log.state().postponed = postponed;
         let origin_ns = self.origin_ns + postponed.as_nanos() as u64;
         let mut holder = Holder::new(self.test.clone(), self.scale, postponed);
-        let new_pacer = || Pacer::new(self.test.clone(), self.scale, self.origin_ns, self.start_up);
+        let new_pacer = || {
+            Pacer::new(
+                self.test.clone(),
+                self.administrator.system,
+                self.scale,
+                self.origin_ns,
+                self.start_up,
+            )
+        };
         let mut pacer = self.test.is_paced.then(new_pacer);
         let observed = Observed {
             context: &self,

@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use splitbrain_nemesis::conductor::{Held, Hold, Step};
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_systems::System;
 
 use super::failovers::Succession;
 use super::holding::{ATTEMPTS, FIRST_WAIT, SETTLE_AFTER_TIMEOUT};
-use crate::cluster::recovery::Limits;
+use crate::cluster::recovery::recovery_time;
+use crate::config::sequence::Omission;
 use crate::config::test_file::Test;
 use crate::config::time_scale::{Failover, LONG_FAULT, TimeScale};
 use crate::units::Span;
@@ -46,9 +48,9 @@ pub(super) trait Observer {
 }
 
 /// Decides how long each step of the schedule is postponed.
-#[derive(Debug)]
 pub(super) struct Pacer {
     test: Test,
+    system: &'static dyn System,
     scale: TimeScale,
     /// When the load began.
     origin_ns: u64,
@@ -77,9 +79,16 @@ pub(super) struct Pacer {
 
 impl Pacer {
     /// The pacer of a load that began at `origin_ns`, on a cluster that took `start_up` to start.
-    pub(super) fn new(test: Test, scale: TimeScale, origin_ns: u64, start_up: Duration) -> Self {
+    pub(super) fn new(
+        test: Test,
+        system: &'static dyn System,
+        scale: TimeScale,
+        origin_ns: u64,
+        start_up: Duration,
+    ) -> Self {
         Self {
             test,
+            system,
             scale,
             origin_ns,
             start_up,
@@ -201,10 +210,14 @@ impl Pacer {
         self.timeouts += 1;
     }
 
+    fn recovery_time(&self) -> Duration {
+        recovery_time(self.system, &self.scale, self.start_up)
+    }
+
     /// How long the replicas may take to converge. Only eventual consistency allows the whole recovery time.
     fn convergence_wait(&self) -> Duration {
         match self.test.read_modes.iter().any(|mode| mode.claim == EVENTUAL) {
-            true => recovery_time(&self.test, &self.scale, self.start_up),
+            true => self.recovery_time(),
             false => self.scale.recovery_timeout(self.start_up),
         }
     }
@@ -216,10 +229,12 @@ impl Pacer {
         if reads != self.lag.0 {
             self.lag = (reads, waited);
         }
-        self.test.has_omitted_faults |= reads > 0 && waited >= wait && self.lag.1 >= wait / 2
-            || waited >= recovery_time(&self.test, &self.scale, self.start_up)
-                && serving(waited, cluster) == Serving::Refused;
-        self.test.has_omitted_faults
+        if reads > 0 && waited >= wait && self.lag.1 >= wait / 2 {
+            self.test.omission = Some(Omission::Diverged);
+        } else if waited >= self.recovery_time() && serving(waited, cluster) == Serving::Refused {
+            self.test.omission = Some(Omission::Unserved);
+        }
+        self.test.omission.is_some()
     }
 
     fn awaits_service(&mut self, is_healed: bool, waited: Duration, cluster: &impl Observer) -> bool {
@@ -277,13 +292,6 @@ impl Pacer {
 /// The state of the operations that were pending when a step became due, `waited` ago.
 pub(super) fn serving(waited: Duration, cluster: &impl Observer) -> Serving {
     cluster.serving(cluster.now_ns().saturating_sub(waited.as_nanos() as u64))
-}
-
-pub(super) fn recovery_time(test: &Test, scale: &TimeScale, start_up: Duration) -> Duration {
-    let limits = test
-        .system()
-        .map(|system| Limits::new(system, scale, start_up, test.time_limit.0));
-    limits.ok().and_then(|it| it.recovery_time).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use splitbrain_checker::history::Outcome;
 use tokio::time::{Instant, sleep};
 
 use super::Client;
+use crate::config::sequence::Omission;
 use crate::config::test_file::Test;
 use crate::workload::ops::{EVENTUAL, Effect};
 
@@ -28,7 +29,7 @@ impl Propagation {
     pub(crate) fn of(test: &Test, recovery_time: Duration, stated: Option<Duration>) -> Option<Self> {
         let mut read_modes = Vec::from_iter(0..test.read_modes.len());
         read_modes.retain(|mode| test.read_modes[*mode].claim == EVENTUAL);
-        let (least, most) = if test.has_omitted_faults {
+        let (least, most) = if test.omission == Some(Omission::Diverged) {
             // The faults have waited for the recovery time already.
             (WAIT_MIN, WAIT_MIN)
         } else if test.maelstrom().is_some() || test.has_own_workload() {

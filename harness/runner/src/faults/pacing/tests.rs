@@ -51,7 +51,13 @@ fn conduct(options: &str, failover_ms: Option<u64>, recovery_ms: Option<u64>) ->
     let line = format!("splitbrain run --system etcd --nodes 3 --seed 1 --nemesis {options}");
     let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
     assert!(test.is_paced);
-    let mut pacer = Pacer::new(test.clone(), TimeScale::of(&test).unwrap(), 0, Duration::ZERO);
+    let mut pacer = Pacer::new(
+        test.clone(),
+        test.system().unwrap(),
+        TimeScale::of(&test).unwrap(),
+        0,
+        Duration::ZERO,
+    );
     let cluster = Mock {
         now_ms: Cell::new(0),
         healed_ms: Cell::new(0),
@@ -144,7 +150,8 @@ fn no_fault_restarts_a_cluster_that_has_not_recovered() {
     let (planned, slow, _) = conduct("partition,kill,pause", Some(300), Some(100_000));
     assert_eq!(slow.schedule.events.len(), planned.schedule.events.len());
     let (_, adapted, _) = conduct("partition,kill,pause", Some(300), None);
-    assert!(gaps_ms(&adapted).is_empty() && adapted.has_omitted_faults);
+    assert!(gaps_ms(&adapted).is_empty());
+    assert_eq!(adapted.omission, Some(Omission::Unserved));
 }
 
 #[test]
@@ -163,7 +170,7 @@ fn a_run_gives_up_on_failovers_after_two_attempts() {
 fn no_fault_follows_one_after_which_the_replicas_diverged() {
     let (_, adapted, _) = conduct("partition:bridge,kill:all", None, Some(0));
     assert_eq!(adapted.schedule.events.len(), 1);
-    assert!(adapted.has_omitted_faults);
+    assert_eq!(adapted.omission, Some(Omission::Diverged));
 }
 
 #[test]

@@ -49,7 +49,7 @@ pub(super) const TERMS_REPORTED: &str = "terms-reported";
 pub(super) const CORRUPTION_READ: &str = "corruption-read";
 pub(super) const COMMANDS_DURING_FAULTS: &str = "commands-during-faults";
 /// The condition that each injected type of fault affected the system. It is listed only if it is not met.
-pub(super) const FAULTS_REACHED_SYSTEM: &str = "faults-reached-system";
+pub const FAULTS_REACHED_SYSTEM: &str = "faults-reached-system";
 
 /// The condition that an accelerated run was not starved.
 pub const SPEED_SUSTAINED: &str = "speed-sustained";
@@ -98,7 +98,7 @@ impl Observed<'_> {
     fn faults_scheduled(&self) -> Option<Condition> {
         let scheduled = self.test.schedule.kinds();
         let omitted = self.test.nemesis.iter().filter(|kind| !scheduled.contains(kind));
-        let (problems, advice) = match self.test.has_omitted_faults {
+        let (problems, advice) = match self.test.omission.is_some() {
             true => (
                 vec![
                     "the later faults were omitted, because the cluster did not recover from one".to_owned(),
