@@ -454,28 +454,23 @@ impl Stage<'_> {
         &mut self,
         ending: &Ending<'_>,
         service: &ServiceWait<'_>,
-        mut outage: Option<Unserved>,
+        outage: Option<Unserved>,
         start_up: Duration,
         after: &mut Aftermath,
     ) {
         let clock = self.pen.clock();
+        // A slow failover may have raised the recovery time since.
+        let recovery_time = self
+            .recovery_limits(start_up)
+            .recovery_time
+            .unwrap_or(Duration::MAX);
+        after.unserved = outage
+            .map(|it| Unserved { recovery_time, ..it })
+            .filter(Unserved::has_loss);
         if ending.needs_evidence(after) {
-            // A slow failover may have raised the recovery time since.
-            let recovery_time = self.recovery_limits(start_up).recovery_time;
-            outage
-                .iter_mut()
-                .for_each(|it| it.recovery_time = recovery_time.unwrap_or(Duration::MAX));
-            let outage = outage.filter(Unserved::has_loss);
             let (recovery, unserved) = self.await_recovery(service, start_up).await.unzip();
-            let unserved = unserved.flatten();
-            after.unserved = match outage {
-                Some(outage)
-                    if outage.is_certain() || !unserved.as_ref().is_some_and(Unserved::is_certain) =>
-                {
-                    Some(outage)
-                }
-                _ => unserved,
-            };
+            let both = unserved.flatten().into_iter().chain(after.unserved.take());
+            after.unserved = both.max_by_key(Unserved::is_certain);
             after.recovery = recovery;
             let is_standby = |node| ending.load.service.is_standby(node, ending.view.is_leader(node));
             after.has_standbys = (0..self.cluster.addrs().len()).any(is_standby);

@@ -43,10 +43,10 @@ pub(super) struct ServiceWait<'a> {
 }
 
 impl ServiceWait<'_> {
-    /// Keeps in `outage` the first loss of service between the faults, which a later restart could hide. It never returns.
+    /// Keeps in `outage` the worst loss of service between the faults, which a later restart could hide. It never returns.
     pub(super) async fn watch(&self, recovery_time: Duration, outage: &mut Option<Unserved>) -> Infallible {
         let mut suspected = None;
-        while !outage.as_ref().is_some_and(Unserved::is_certain) {
+        loop {
             sleep(SAMPLE_INTERVAL).await;
             let cutoff_ns = self.load.pen.clock().now_ns().saturating_sub(SUSPECT_NS);
             let mut unserved = self.unserved(cutoff_ns, &Recovery::default(), recovery_time);
@@ -67,10 +67,13 @@ impl ServiceWait<'_> {
                 unserved
                     .pending
                     .retain(|it| it.is_lost(unserved.now_ns, recovery_time));
-                *outage = Some(unserved);
+                *outage = outage
+                    .take()
+                    .into_iter()
+                    .chain([unserved])
+                    .max_by_key(Unserved::severity);
             }
         }
-        std::future::pending().await
     }
 
     /// Waits, and returns what is still pending then. `recovery` is what the statuses of the nodes have shown.

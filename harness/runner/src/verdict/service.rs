@@ -60,6 +60,15 @@ impl Unserved {
             && self.caveat.is_none()
     }
 
+    /// Ranks a confirmed finding first, and then the longest refusal.
+    pub(crate) fn severity(&self) -> (bool, Option<u64>) {
+        let since_ns = self.refused().map(|it| it.since_ns).min();
+        (
+            self.is_certain(),
+            since_ns.map(|ns| self.now_ns.saturating_sub(ns)),
+        )
+    }
+
     pub(crate) fn has_refusals(&self) -> bool {
         self.refused().next().is_some()
     }
