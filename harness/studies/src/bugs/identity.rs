@@ -162,7 +162,7 @@ impl Identity {
 
     /// What a run on this build says about the bug. Its symptom with another cause may be another bug, and says nothing.
     pub(crate) fn replayed(&self, results: &RunResults, build: &Build) -> Replay {
-        match self.symptom.replayed(results) {
+        match self.symptom.replayed(results, &self.faults) {
             _ if Occurrence::all(results).iter().any(|it| self.explains(it, build)) => Replay::Failed,
             Replay::Failed => Replay::Inconclusive,
             outcome => outcome,

@@ -4,10 +4,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::counterexample::AnomalyClass;
-use splitbrain_reports::assessment::{Finding, FindingKind, MissedWrites};
+use splitbrain_reports::assessment::{Finding, FindingKind, Gap, MissedWrites};
 use splitbrain_reports::results::{ClaimVerdict, JOINT, RunResults, RunVerdict, SystemError};
 
+use super::Faults;
 use crate::blame::{is_of_cluster, is_of_updates};
+use crate::verdict::evidence::FAULTS_REACHED_SYSTEM;
 
 /// What a bug does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -219,18 +221,26 @@ impl Symptom {
         }
     }
 
-    /// What these results say about the bug.
-    pub(super) fn replayed(&self, results: &RunResults) -> Replay {
+    /// What these results say about the bug. Only the types of fault that it `needs` must have had an effect.
+    pub(super) fn replayed(&self, results: &RunResults, needs: &Faults) -> Replay {
         if Self::all(results).iter().any(|found| self.matches(found)) {
             return Replay::Failed;
         }
         let assessment = &results.assessment;
-        let is_complete = assessment.gaps.is_empty() && assessment.errors.is_empty() && !results.interrupted;
+        let took_effect = |kind: &String| {
+            results
+                .faults
+                .iter()
+                .any(|it| it.kind == *kind && it.took_effect())
+        };
+        let is_incidental = |gap: &Gap| gap.name == FAULTS_REACHED_SYSTEM && needs.iter().all(took_effect);
+        let is_complete =
+            assessment.gaps.iter().all(is_incidental) && assessment.errors.is_empty() && !results.interrupted;
         let is_hidden = assessment.findings.iter().any(|it| self.may_be_hidden_by(it));
         match results.verdict {
             _ if !self.was_checked(results) => Replay::Inconclusive,
             RunVerdict::Pass => Replay::Clean,
-            RunVerdict::Violation if is_complete && !is_hidden => Replay::Clean,
+            RunVerdict::Violation | RunVerdict::Unknown if is_complete && !is_hidden => Replay::Clean,
             _ => Replay::Inconclusive,
         }
     }
@@ -319,10 +329,14 @@ impl fmt::Display for Symptom {
 #[cfg(test)]
 mod tests {
     use splitbrain_reports::assertions::Assertion;
-    use splitbrain_reports::assessment::Gap;
+    use splitbrain_reports::results::FaultRecord;
 
     use super::*;
     use crate::samples;
+
+    fn replayed(symptom: &Symptom, results: &RunResults) -> Replay {
+        symptom.replayed(results, &Faults::new())
+    }
 
     fn stale(missed_writes: Option<MissedWrites>) -> Finding {
         let mut finding = Finding::new(FindingKind::Violation, "lease", "linearizable", "");
@@ -365,16 +379,16 @@ mod tests {
     fn each_kind_of_finding_has_its_own_symptom() {
         let symptoms = Symptom::all(&samples::run(&samples::findings()));
         assert_eq!(symptoms.len(), 5);
-        for (symptom, finding) in symptoms.iter().zip(samples::findings()) {
+        for (symptom, finding) in symptoms.into_iter().zip(samples::findings()) {
             assert_eq!(
-                symptom.replayed(&checked(std::slice::from_ref(&finding))),
+                replayed(&symptom, &checked(std::slice::from_ref(&finding))),
                 Replay::Failed
             );
-            assert_eq!(symptom.replayed(&checked(&[])), Replay::Clean);
+            assert_eq!(replayed(&symptom, &checked(&[])), Replay::Clean);
             let is_always_checked =
                 finding.verdict() == RunVerdict::HarnessError || finding.kind == FindingKind::Liveness;
             assert_eq!(
-                symptom.replayed(&samples::run(&[])) == Replay::Clean,
+                replayed(&symptom, &samples::run(&[])) == Replay::Clean,
                 is_always_checked
             );
         }
@@ -388,10 +402,10 @@ mod tests {
             finding
         };
         let symptom = Symptom::of_finding(&line("bad page"));
-        assert_eq!(symptom.replayed(&checked(&[line("slow disk")])), Replay::Clean);
+        assert_eq!(replayed(&symptom, &checked(&[line("slow disk")])), Replay::Clean);
         let dropped = samples::findings().remove(6);
         assert_eq!(
-            symptom.replayed(&checked(&[line("slow disk"), dropped])),
+            replayed(&symptom, &checked(&[line("slow disk"), dropped])),
             Replay::Inconclusive
         );
     }
@@ -404,7 +418,7 @@ mod tests {
         );
         let replays = others
             .iter()
-            .map(|it| symptom.replayed(&checked(std::slice::from_ref(it))));
+            .map(|it| replayed(&symptom, &checked(std::slice::from_ref(it))));
         let clean: Vec<usize> = (0..)
             .zip(replays)
             .filter(|(_, it)| *it == Replay::Clean)
@@ -416,6 +430,30 @@ mod tests {
             .assessment
             .gaps
             .push(Gap::new("faults", "no effect", None));
-        assert_eq!(symptom.replayed(&incomplete), Replay::Inconclusive);
+        assert_eq!(replayed(&symptom, &incomplete), Replay::Inconclusive);
+    }
+
+    #[test]
+    fn only_the_faults_that_a_bug_needs_must_have_an_effect() {
+        let fault = |kind: &str, no_effect: Option<&str>| FaultRecord {
+            kind: kind.to_owned(),
+            proven: true,
+            no_effect: no_effect.map(str::to_owned),
+            ..FaultRecord::default()
+        };
+        let mut results = checked(&[]);
+        results.faults = vec![
+            fault("kill", None),
+            fault("memory", Some("nothing was allocated")),
+        ];
+        results
+            .assessment
+            .gaps
+            .push(Gap::new(FAULTS_REACHED_SYSTEM, "", None));
+        results.verdict = RunVerdict::Unknown;
+        let symptom = Symptom::of_finding(&stale(None));
+        let replay = |needs: &str| symptom.replayed(&results, &Faults::from([needs.to_owned()]));
+        assert_eq!(replay("kill"), Replay::Clean);
+        assert_eq!(replay("memory"), Replay::Inconclusive);
     }
 }
