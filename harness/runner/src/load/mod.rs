@@ -14,9 +14,11 @@ pub mod response;
 mod served;
 pub(crate) mod service;
 mod session;
+mod shared;
 
-pub use client::{Client, Load};
+pub use client::Client;
 pub use latency::{Latencies, Quantiles};
 pub use pace::Pace;
 pub use served::Served;
 pub use session::{Exchanged, Movement, NodeSession, SessionSetup};
+pub use shared::Load;
