@@ -385,7 +385,10 @@ fn run_command(args: RunArgs) -> Result<ExitCode> {
     if let Some(path) = &args.config {
         options = options.or(TestOptions::from_file(path)?);
     }
-    run::run(&config::configure(options)?, args.json, args.junit.as_deref())
+    let stop_on_violation = options.stop_on_violation;
+    let mut test = config::configure(options)?;
+    test.stop_on_violation = stop_on_violation.unwrap_or_else(|| test.is_decided_by_a_violation());
+    run::run(&test, args.json, args.junit.as_deref())
 }
 
 /// The manual pages of the program and of each of its commands, one after the other.

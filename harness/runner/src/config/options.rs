@@ -343,7 +343,7 @@ pub struct TestOptions {
         help_heading = "Common options"
     )]
     pub time_limit: Option<Span>,
-    /// Stop at the first violation instead of at the time limit
+    /// Stop at the first violation instead of at the time limit [default: true for registers with one read mode, the default schedule and no --time-limit]
     #[arg(
         long,
         value_name = "true|false",

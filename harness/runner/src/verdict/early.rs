@@ -136,6 +136,19 @@ impl Early {
     }
 }
 
+impl Test {
+    /// Whether the first violation answers all that the test asks, so that `run` need not complete its default schedule.
+    #[must_use]
+    pub fn is_decided_by_a_violation(&self) -> bool {
+        let has_one_claim = matches!(&self.read_modes[..], [mode] if is_prefix_closed(self, &mode.claim))
+            && self.availability.is_none()
+            && self.spec().is_none_or(|file| !file.has_suite())
+            && matches!(unpromised_by(self), Ok(None));
+        // Only registers are checked incrementally.
+        self.is_paced && self.has_derived_time_limit && self.ops().is_none() && has_one_claim
+    }
+}
+
 /// What has been recorded so far.
 struct Prefix {
     test: Test,
@@ -289,6 +302,7 @@ mod tests {
 
     use super::*;
     use crate::check::invariants::NUMBERING;
+    use crate::config::configure;
     use crate::config::options::TestOptions;
     use crate::history::{Clock, Encoding, Event, Recorder, Response};
     use crate::workload::Request;
@@ -323,7 +337,7 @@ mod tests {
     #[test]
     fn modes_that_violate_their_claim_only_together_are_found_together() {
         let options = TestOptions::from_command("splitbrain run --read-mode log,lease").unwrap();
-        let test = crate::config::configure(options).unwrap();
+        let test = configure(options).unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         let recorder = Recorder::create(
             file.path(),
@@ -365,5 +379,21 @@ mod tests {
         assert_eq!(prefix.violation(&pen), None);
         read(0, None);
         assert_eq!(prefix.violation(&pen).unwrap(), "log is not linearizable");
+    }
+
+    #[test]
+    fn only_a_default_schedule_with_one_claim_is_decided_by_a_violation() {
+        for (options, expected) in [
+            ("--read-mode log --nemesis kill", true),
+            ("--read-mode log,lease --nemesis kill", false),
+            ("--read-mode log --nemesis kill --time-limit 5m", false),
+            ("--read-mode log --nemesis kill --availability 0.5", false),
+            ("--read-mode log --nemesis kill --workload set", false),
+            ("--read-mode log --nemesis none", false),
+        ] {
+            let line = format!("splitbrain run {options}");
+            let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+            assert_eq!(test.is_decided_by_a_violation(), expected, "{options}");
+        }
     }
 }

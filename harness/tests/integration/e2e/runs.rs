@@ -227,6 +227,13 @@ fn stop_on_violation_ends_a_failing_run_early() {
 }
 
 #[test]
+fn the_default_schedule_stops_at_a_violation() {
+    let options = "--read-mode follower-local --consistency linearizable --nemesis partition --rate 200";
+    let (results, output) = Workspace::new().run(options, 1);
+    assert!(has_note(&results, STOPPED), "{output}");
+}
+
+#[test]
 fn a_passing_open_loop_keeps_its_rate_until_the_time_limit() {
     let options = "--stop-on-violation --time-limit 3s --rate 300 --arrivals uniform";
     let (results, output) = Workspace::new().run(options, 0);
