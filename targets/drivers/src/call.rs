@@ -83,12 +83,18 @@ impl Completion {
             outcome: outcome_of(if is_unreadable { ErrorCode::CRASH } else { code }, is_read),
             reply: None,
             error: Some(code),
-            text: match redact(&text) {
-                Cow::Borrowed(_) => text,
-                Cow::Owned(redacted) => redacted,
-            },
+            text,
             is_unreadable,
         }
+        .masked()
+    }
+
+    /// Both constructors end with this call, so no error message of a driver has a secret.
+    fn masked(mut self) -> Self {
+        if let Cow::Owned(text) = redact(&self.text) {
+            self.text = text;
+        }
+        self
     }
 
     /// Whether the client failed, as opposed to the server, whose own error codes may include [`CLIENT_FAILED`].
@@ -101,9 +107,7 @@ impl Completion {
     #[must_use]
     pub fn of(reply: Reply, is_read: bool) -> Self {
         let (outcome, error, text) = match &reply.body {
-            ReplyBody::Error { code, text, .. } => {
-                (outcome_of(*code, is_read), Some(*code), redact(text).into_owned())
-            }
+            ReplyBody::Error { code, text, .. } => (outcome_of(*code, is_read), Some(*code), text.clone()),
             _ => (Outcome::Ok, None, String::new()),
         };
         Self {
@@ -113,5 +117,6 @@ impl Completion {
             text,
             is_unreadable: false,
         }
+        .masked()
     }
 }

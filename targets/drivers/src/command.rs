@@ -30,7 +30,6 @@ use crate::client::{MALFORMED, RESPONSE_BYTES_MAX};
 use crate::driver::{Connection, Driver, Endpoint, LateResponse, not_configured};
 use crate::json_lines::late::{LateLines, request_type};
 use crate::json_lines::{self, decode_response};
-use crate::secrets::redact;
 use crate::settings::{Hosts, Program, SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
@@ -379,16 +378,16 @@ impl Connection for Lease {
             Ok(completion) => return completion,
             Err(error) => self.pool.failure(process, &error).await,
         };
+        let completion = call.error(process.failure_code, error);
         if is_status {
             let mut failures = self.pool.status_failures();
             failures.count += 1;
             failures
                 .first
-                .get_or_insert_with(|| (process.node, redact(&error).into_owned()));
+                .get_or_insert_with(|| (process.node, completion.text.clone()));
         }
-        let code = process.failure_code;
         self.process = None;
-        call.error(code, error)
+        completion
     }
 
     fn is_usable(&self) -> bool {

@@ -98,7 +98,28 @@ pub fn known() -> Vec<String> {
     KNOWN.read().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
-/// Replaces each secret in a message. Call it before the message is truncated or its white space is changed.
+/// A limit on the length of a text.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum Length {
+    Bytes(usize),
+    Chars(usize),
+}
+
+/// The beginning of a text, followed by `marker` if the text exceeds `limit`. Secrets are masked first, because a short
+/// part of one cannot be recognized later.
+#[doc(hidden)]
+#[must_use]
+pub fn truncated(text: &str, limit: Length, marker: &str) -> String {
+    let text = redact(text);
+    let end = match limit {
+        Length::Bytes(count) => text.floor_char_boundary(count),
+        Length::Chars(count) => text.char_indices().nth(count).map_or(text.len(), |(at, _)| at),
+    };
+    text[..end].to_owned() + if end < text.len() { marker } else { "" }
+}
+
+/// Replaces each secret in a message. Call it before the message is quoted or its white space is changed.
 #[must_use]
 pub fn redact(text: &str) -> Cow<'_, str> {
     let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use crate::secrets::redact;
+use crate::secrets::{Length, redact, truncated};
 
 tokio::task_local! {
     static LINES: RefCell<Vec<String>>;
@@ -53,11 +53,10 @@ fn add(direction: char, text: impl FnOnce() -> String) {
 /// The beginning of a response, on one line and without secrets, for an error message.
 pub(crate) fn excerpt(bytes: &[u8]) -> String {
     const BYTES_MAX: usize = 300;
-    let text = String::from_utf8_lossy(bytes);
-    let text = redact(&text);
-    let words: Vec<&str> = text[..text.floor_char_boundary(BYTES_MAX)]
+    let text = truncated(&String::from_utf8_lossy(bytes), Length::Bytes(BYTES_MAX), "…");
+    let words: Vec<&str> = text
         .split(|c: char| c.is_whitespace() || c.is_control())
         .filter(|word| !word.is_empty())
         .collect();
-    words.join(" ") + if text.len() > BYTES_MAX { "…" } else { "" }
+    words.join(" ")
 }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use splitbrain_consensus::NodeId;
-use splitbrain_drivers::secrets::redact;
+use splitbrain_drivers::secrets::{Length, truncated};
 use splitbrain_reports::build::Build;
 use splitbrain_systems::{NodeAddrs, NodePlan, NodeSpec, Site, System, SystemSpec, Task, Volume};
 
@@ -57,10 +57,7 @@ pub(crate) fn current(test: &Test, version_output: Option<&str>) -> Result<Build
     }
     // The secrets are known only now that the templates have been rendered.
     build.version = version_output.and_then(version);
-    build.label = test
-        .build_label
-        .as_deref()
-        .map(|label| redact(label).into_owned());
+    build.label = test.build_label.as_deref().map(recorded);
     Ok(build)
 }
 
@@ -69,9 +66,13 @@ fn version(output: &str) -> Option<String> {
     // The JVM's warnings begin with its uptime: `[0.002s][warning]`.
     let is_jvm_log = |line: &&str| line.starts_with('[') && line.contains("s][");
     let lines: Vec<&str> = output.lines().filter(|line| !is_jvm_log(line)).collect();
-    let text = redact(lines.join("\n").trim()).into_owned();
-    let text = text[..text.floor_char_boundary(VERSION_BYTES_MAX)].trim_end();
-    (!text.is_empty()).then(|| text.to_owned())
+    let text = recorded(lines.join("\n").trim());
+    (!text.is_empty()).then(|| text.trim_end().to_owned())
+}
+
+/// A version or a label as the build records it: of limited length, and without secrets.
+fn recorded(text: &str) -> String {
+    truncated(text, Length::Bytes(VERSION_BYTES_MAX), "")
 }
 
 /// Adds the code of a cluster. Its size, seed and directories are fixed, so that only the options of the system matter.

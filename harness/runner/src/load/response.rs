@@ -4,7 +4,6 @@ use serde_json::Value as Json;
 use splitbrain_checker::history::{Action, Answer, NodeName, Outcome, Value, Version};
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::Completion;
-use splitbrain_drivers::secrets::redact;
 use splitbrain_service::wire::{self, Era, ErrorCode, ReplyBody};
 
 use crate::history::Response;
@@ -53,18 +52,13 @@ pub fn interpret(
         },
         (body, _) => Some(format!("does not match the request: {body:?}")),
     };
-    let malformed = malformed.map(|problem| redact(&problem).into_owned());
-    if let Some(problem) = &malformed {
+    let failure = malformed
+        .map(|problem| Completion::without_reply(ErrorCode::CRASH, op.effect == Effect::Reads, problem));
+    if let Some(failure) = &failure {
         response = Response {
-            outcome: match op.effect {
-                Effect::Reads => Outcome::Fail,
-                Effect::Writes | Effect::Both => Outcome::Info,
-            },
-            answer: Answer {
-                error: Some(ErrorCode::CRASH.0),
-                ..Answer::default()
-            },
-            value: Err(format!("the response {problem}")),
+            outcome: outcome(failure.outcome),
+            answer: answer(op.action(), failure, nodes),
+            value: Err(format!("the response {}", failure.text)),
         };
     }
     if let Some(request) = register {
@@ -74,7 +68,7 @@ pub fn interpret(
             observed: response.answer.observed,
         });
     }
-    (response, malformed)
+    (response, failure.map(|failure| failure.text))
 }
 
 /// Performs an operation that needs no request.

@@ -7,7 +7,7 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use nix::libc::O_NONBLOCK;
-use splitbrain_drivers::secrets::redact;
+use splitbrain_drivers::secrets::{Length, truncated};
 
 /// A longer line is truncated.
 const LINE_BYTES_MAX: usize = 4096;
@@ -207,12 +207,8 @@ impl Input {
 /// A line as it is stored: valid UTF-8 of limited length, without terminal escapes and secrets.
 pub(super) fn clean(line: &[u8]) -> String {
     let text = anstream::adapter::strip_str(&String::from_utf8_lossy(line)).to_string();
-    let mut text = crate::output::printable(redact(&text).trim_end()).replace('\n', " ");
-    if text.len() > LINE_BYTES_MAX {
-        text.truncate(text.floor_char_boundary(LINE_BYTES_MAX));
-        text.push('…');
-    }
-    text
+    let text = truncated(&text, Length::Bytes(LINE_BYTES_MAX), "…");
+    crate::output::printable(text.trim_end()).replace('\n', " ")
 }
 
 #[cfg(test)]

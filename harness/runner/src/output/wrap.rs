@@ -1,6 +1,6 @@
 //! Wrapping text to the width of a terminal.
 
-use splitbrain_drivers::secrets::redact;
+use splitbrain_drivers::secrets::{Length, truncated};
 pub(super) use textwrap::core::display_width as visible_width;
 use textwrap::{Options, WordSplitter};
 
@@ -26,11 +26,7 @@ pub fn paragraph(text: &str, indent: usize, width: usize) -> String {
 #[must_use]
 pub fn shortened(text: &str) -> String {
     const CHARS_MAX: usize = 240;
-    let text = redact(text);
-    match text.char_indices().nth(CHARS_MAX) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.into_owned(),
-    }
+    truncated(text, Length::Chars(CHARS_MAX), "…")
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use serde_json::json;
 use splitbrain_checker::history::VersionScope;
-use splitbrain_drivers::secrets::{known, redact};
+use splitbrain_drivers::secrets::{Length, known, redact, truncated};
 use splitbrain_drivers::transcript;
 use splitbrain_nemesis::sandbox::Entered;
 use tokio::runtime;
@@ -124,12 +124,10 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
     let erased = secrets::erase(&folder);
     let (mut sections, interrupted) = examined?;
     erased.map_err(|error| host("removing secrets from the logs", &error))?;
-    for exchange in sections.iter_mut().flat_map(|(_, exchanges)| exchanges) {
-        let (Ok(result) | Err(result)) = &mut exchange.result;
-        for text in exchange.transcript.iter_mut().chain([result]) {
-            *text = redact(text).into_owned();
-        }
-    }
+    sections
+        .iter_mut()
+        .flat_map(|(_, exchanges)| exchanges)
+        .for_each(prepare_output);
     let is_healthy = sections
         .iter()
         .flat_map(|(_, exchanges)| exchanges)
@@ -171,6 +169,19 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
     Ok(if is_healthy { Exit::Pass } else { Exit::Missing })
 }
 
+/// Masks the secrets of an exchange, and then splits its transcript into lines, because a secret may have several.
+fn prepare_output(exchange: &mut Exchange) {
+    let (Ok(result) | Err(result)) = &mut exchange.result;
+    for text in exchange.transcript.iter_mut().chain([result]) {
+        *text = redact(text).into_owned();
+    }
+    let lines = exchange.transcript.iter().flat_map(|text| text.lines());
+    exchange.transcript = lines
+        .filter(|line| !line.trim().is_empty())
+        .map(str::to_owned)
+        .collect();
+}
+
 fn render(sections: &[Section], width: usize) -> String {
     let mut text = String::new();
     for (heading, exchanges) in sections {
@@ -186,12 +197,7 @@ fn render(sections: &[Section], width: usize) -> String {
                 .map_or_else(|problem| ('✗', problem), |result| ('✓', result));
             text += &output::paragraph(&format!("{glyph} {what}: {result}"), 2, width);
             for line in transcript {
-                let more = if line.chars().count() > LINE_CHARS_MAX {
-                    "…"
-                } else {
-                    ""
-                };
-                text += &output::paragraph(&format!("{line:.LINE_CHARS_MAX$}{more}"), 6, width);
+                text += &output::paragraph(&truncated(line, Length::Chars(LINE_CHARS_MAX), "…"), 6, width);
             }
         }
         text.push('\n');

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use splitbrain_drivers::secrets::redact;
+use splitbrain_drivers::secrets::{Length, truncated};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::last_lines;
 use splitbrain_reports::assertions::Violation;
@@ -49,7 +49,7 @@ impl Context {
         Violation {
             at_ns: self.clock.now_ns(),
             place,
-            details: format!("{:.DETAILS_CHARS_MAX$}", redact(details)),
+            details: truncated(details, Length::Chars(DETAILS_CHARS_MAX), ""),
             log,
             faults: Vec::new(),
         }
@@ -163,8 +163,8 @@ fn grant_quiet(context: &Context, ledger: &mut Ledger, request: &Path) -> bool {
         .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     if duration.is_none() {
         ledger.doubt(format!(
-            "ANTITHESIS_STOP_FAULTS was called with `{:.40}` instead of a number of seconds",
-            text.trim()
+            "ANTITHESIS_STOP_FAULTS was called with `{}` instead of a number of seconds",
+            truncated(text.trim(), Length::Chars(40), "")
         ));
     }
     context.quiet.request(duration.unwrap_or_default()) && fs::remove_file(request).is_ok()

@@ -71,7 +71,7 @@ impl Stderr {
     pub(super) fn last_line(&self) -> Option<String> {
         self.flush();
         let lines = self.lines();
-        last_text(&redact(&String::from_utf8_lossy(&lines.partial))).or_else(|| lines.last.clone())
+        last_text(&String::from_utf8_lossy(&lines.partial)).or_else(|| lines.last.clone())
     }
 
     /// Reads once without blocking, and copies the lines that this completes.
@@ -124,22 +124,26 @@ impl Lines {
         let (complete, rest) = bytes.split_at(bytes.iter().rposition(is_end).map_or(0, |end| end + 1));
         if !complete.is_empty() {
             let lines = [&take(&mut self.partial), complete].concat();
-            self.write(&lines);
+            self.write(&lines, true);
         }
         self.partial.extend_from_slice(rest);
         // The margin lets a secret that begins before the limit be masked.
         if self.partial.len() > LINE_BYTES_MAX + READ_BYTES {
-            let line = redact(&String::from_utf8_lossy(&take(&mut self.partial))).into_owned();
-            let kept = line.floor_char_boundary(line.len().saturating_sub(READ_BYTES).min(LINE_BYTES_MAX));
-            self.write(format!("{} [truncated]\n", &line[..kept]).as_bytes());
+            let line = take(&mut self.partial);
+            self.write(&line, false);
             self.is_truncating = true;
         }
     }
 
-    fn write(&mut self, bytes: &[u8]) {
+    /// Appends to the log, without secrets. Unless the output `is_complete`, it is the beginning of a long line.
+    fn write(&mut self, bytes: &[u8], is_complete: bool) {
         let text = String::from_utf8_lossy(bytes);
         // A process may still write after the run has erased the secrets from its files.
-        let masked = redact(&text);
+        let mut masked = redact(&text);
+        if !is_complete {
+            let end = masked.len().saturating_sub(READ_BYTES).min(LINE_BYTES_MAX);
+            masked = format!("{} [truncated]\n", &masked[..masked.floor_char_boundary(end)]).into();
+        }
         self.last = last_text(&masked).or(self.last.take());
         let bytes = match &masked {
             Cow::Borrowed(_) => bytes,
