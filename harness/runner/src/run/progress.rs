@@ -76,7 +76,7 @@ impl Progress {
     pub fn phase(&mut self, phase: &str) {
         match &self.bar {
             Some(bar) => {
-                bar.set_message(output::printable(phase));
+                bar.set_message(output::printable(&output::shortened(phase)));
                 bar.tick();
             }
             None => output::note(phase),

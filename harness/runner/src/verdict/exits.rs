@@ -1,5 +1,6 @@
 //! Describes the exits that were not crashes, and how a system file can declare an exit.
 
+use splitbrain_drivers::secrets::{Length, MASK, truncated};
 use splitbrain_nemesis::process::{Death, ExitClass, RecordedExit, is_program_error, reason_for_exit};
 use splitbrain_reports::assessment::Warning;
 
@@ -7,6 +8,8 @@ use crate::config::test_file::Test;
 
 /// A shorter part of a message would match unrelated lines.
 const PATTERN_CHARS_MIN: usize = 8;
+/// How much of a line is searched for a pattern. The event log keeps about as much.
+const LINE_CHARS_MAX: usize = 4_000;
 
 fn describe(exit: &RecordedExit, remark: &str) -> String {
     let times = match exit.count {
@@ -57,7 +60,7 @@ pub(crate) fn declaration_hint(test: &Test, crashes: &[Death], exits: &[Recorded
     })
 }
 
-/// A pattern for the longest part of the message that has no number or path, or else for the status.
+/// A pattern for the longest part of the message that has no number, path or secret, or else for the status.
 fn pattern(death: &Death) -> String {
     let reason = reason_for_exit(&death.last_lines).unwrap_or_default();
     let is_variable = |c: char| c.is_ascii_digit() || c.is_control() || c == '/';
@@ -66,8 +69,10 @@ fn pattern(death: &Death) -> String {
     let line = lines
         .filter(|line| reason.ends_with(line))
         .max_by_key(|line| line.len());
-    let parts = line.unwrap_or_default().split(is_variable).map(str::trim);
+    let line = truncated(line.unwrap_or_default(), Length::Chars(LINE_CHARS_MAX), "");
+    let parts = line.split(MASK).flat_map(|part| part.split(is_variable));
     match parts
+        .map(str::trim)
         .max_by_key(|part| part.len())
         .filter(|part| part.len() >= PATTERN_CHARS_MIN)
     {

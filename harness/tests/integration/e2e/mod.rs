@@ -29,6 +29,7 @@ mod processes;
 mod robustness;
 mod runs;
 mod scenarios;
+mod secrets;
 mod sessions;
 mod shrink;
 mod speed;
