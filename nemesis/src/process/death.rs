@@ -70,7 +70,9 @@ pub fn reported_signal(status: ExitStatus) -> Option<i32> {
 }
 
 /// An exit status as the predicate of a sentence.
-pub(super) fn how_it_ended(status: ExitStatus) -> String {
+#[doc(hidden)]
+#[must_use]
+pub fn how_it_ended(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("exited with status {code}"),
         (None, Some(number)) => match Signal::try_from(number) {

@@ -39,7 +39,7 @@ use nix::sys::signal::Signal;
 pub use candor::Candor;
 pub(crate) use cause::Cause;
 pub use clock::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading};
-pub use death::{Death, reported_signal};
+pub use death::{Death, how_it_ended, reported_signal};
 pub use descendants::Exited;
 pub use exits::{ExitClass, RecordedExit, SupervisedExit};
 pub(crate) use log_mark::{LogMark, matches_log};

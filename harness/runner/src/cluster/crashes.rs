@@ -3,6 +3,8 @@
 //! A crash has the exit code of an error, not of a violation: no consistency claim says that processes never exit, and a host that
 //! is short of memory ends them too.
 
+use std::process::ExitStatus;
+
 use splitbrain_nemesis::node::{Node, names};
 use splitbrain_nemesis::process::{Death, Exited, Nodes as _, reason_for_exit};
 use splitbrain_reports::assessment::Limit;
@@ -20,6 +22,9 @@ pub(crate) fn unwatched_limit(nodes: &[Node]) -> Option<Limit> {
     let advice = "start the server with `exec`, or add its crash message to `forbidden-logs`".to_owned();
     (!nodes.is_empty()).then(|| Limit::of_configuration("child-processes", detail, Some(advice)))
 }
+
+/// A node that crashed, and its exit status. Before Linux 6.15, a wrapper can hide the status of its server.
+pub(crate) type Crash = (EndedNode, Option<ExitStatus>);
 
 /// The nodes that crashed, as the results record them.
 pub(crate) fn ended(deaths: &[Death]) -> Vec<EndedNode> {
@@ -82,12 +87,13 @@ impl Symptoms {
     }
 
     /// The node as one that crashed, if its server exited and was not replaced.
-    pub(crate) fn as_crash(&self) -> Option<EndedNode> {
+    pub(crate) fn as_crash(&self) -> Option<Crash> {
         let server = self.exited.iter().find(|exited| exited.was_server)?;
-        Some(EndedNode {
+        let ended = EndedNode {
             how: format!("{}: {server}", self.node),
             ..self.as_unready()
-        })
+        };
+        Some((ended, server.status))
     }
 
     /// The node as one that did not start.

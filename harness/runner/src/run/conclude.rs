@@ -5,7 +5,7 @@ use splitbrain_checker::history::Action;
 use splitbrain_checker::versions::Writes;
 use splitbrain_reports::assessment::{Gap, Limit, MissedWrites};
 use splitbrain_reports::results::{
-    Claim, ClaimVerdict, EndedNode, JOINT, NemesisEvent, RunResults, RunVerdict, SystemError,
+    Claim, ClaimVerdict, JOINT, NemesisEvent, RunResults, RunVerdict, SystemError,
 };
 use splitbrain_systems::System;
 
@@ -17,7 +17,7 @@ use crate::check::leases::Tolerance;
 use crate::check::results::latency_ms;
 use crate::check::sessions;
 use crate::cluster::clocks;
-use crate::cluster::crashes::{self, Symptoms};
+use crate::cluster::crashes::{self, Crash, Symptoms};
 use crate::cluster::replicas::Comparison;
 use crate::config::schedule_file;
 use crate::config::test_file::Test;
@@ -197,8 +197,9 @@ impl<'a> Conclusion<'a> {
     fn add_system_errors(&mut self) {
         let directories = self.directories();
         let (after, results) = (&self.recorded.after, &mut self.results);
-        results.ended = crashed(self.recorded);
-        for mut finding in crate::verdict::crashes::of_crashes(&results.ended, &directories) {
+        let crashed = crashed(self.recorded);
+        results.ended = crashed.iter().map(|(ended, _)| ended.clone()).collect();
+        for mut finding in crate::verdict::crashes::of_crashes(&crashed, &directories) {
             finding.time_ns = finding
                 .node
                 .as_ref()
@@ -597,14 +598,16 @@ fn register_operation(action: Action) -> &'static str {
 }
 
 /// The nodes that crashed. A server that exited cleanly counts only if the cluster then stopped serving.
-fn crashed(recorded: &Recorded) -> Vec<EndedNode> {
-    let (after, mut crashed) = (&recorded.after, crashes::ended(&recorded.deaths));
+fn crashed(recorded: &Recorded) -> Vec<Crash> {
+    let (after, deaths) = (&recorded.after, &recorded.deaths);
+    let statuses = deaths.iter().map(|death| Some(death.status));
+    let mut crashed: Vec<Crash> = crashes::ended(deaths).into_iter().zip(statuses).collect();
     let doubts = after.recovery.iter().flat_map(|recovery| &recovery.doubts);
     let has_stopped = doubts.chain(after.final_reads.iter().flatten()).next().is_some()
         || after.unserved.as_ref().is_some_and(Unserved::has_refusals);
     if crashed.is_empty() && has_stopped {
         crashed.extend(after.symptoms.iter().filter_map(Symptoms::as_crash));
-        crashed.retain(|ended| !recorded.corrupted.contains(&ended.node));
+        crashed.retain(|(ended, _)| !recorded.corrupted.contains(&ended.node));
     }
     crashed
 }

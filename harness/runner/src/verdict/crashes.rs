@@ -1,22 +1,23 @@
 //! Turns crashes into findings, which are the same in every run of one bug.
 
 use std::path::PathBuf;
+use std::process::ExitStatus;
 
-use splitbrain_nemesis::process::fatal_message;
+use splitbrain_nemesis::process::{fatal_message, how_it_ended};
 use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::EndedNode;
 
-use crate::cluster::crashes;
+use crate::cluster::crashes::{self, Crash};
 use crate::output;
 
 /// The extensions of source files. They distinguish `log.rs:10` from a host and a port.
 const SOURCE_EXTENSIONS: &str = "c cc cpp cxx h hpp rs go java kt scala erl ex js ts zig";
 
 /// A finding for each distinct crash. Messages may name the `directories`, which differ between runs.
-pub(crate) fn of_crashes(crashed: &[EndedNode], directories: &[PathBuf]) -> Vec<Finding> {
+pub(crate) fn of_crashes(crashed: &[Crash], directories: &[PathBuf]) -> Vec<Finding> {
     let mut groups: Vec<(_, Vec<EndedNode>)> = Vec::new();
-    for node in crashed {
-        let identity = (identity(node, directories), location(&node.last_lines));
+    for crash @ (node, _) in crashed {
+        let identity = (identity(crash, directories), location(&node.last_lines));
         match groups.iter_mut().find(|(known, _)| *known == identity) {
             Some((_, nodes)) => nodes.push(node.clone()),
             None => groups.push((identity, vec![node.clone()])),
@@ -31,13 +32,15 @@ pub(crate) fn of_crashes(crashed: &[EndedNode], directories: &[PathBuf]) -> Vec<
 }
 
 /// How a node exited, and its panic or exception without the numbers, which differ between runs.
-fn identity(node: &EndedNode, directories: &[PathBuf]) -> String {
-    let verb = ["exited ", "was killed "]
-        .iter()
-        .find_map(|verb| node.how.find(verb));
-    let how = &node.how[verb.unwrap_or(node.node.len()).min(node.how.len())..];
-    let Some(message) = crash_message(&node.last_lines).or_else(|| go_fatal(how, &node.last_lines)) else {
-        return how.to_owned();
+fn identity((node, status): &Crash, directories: &[PathBuf]) -> String {
+    // Without a status, the name of the program distinguishes crashes.
+    let how = status.map_or_else(
+        || node.how.trim_start_matches(&node.node).to_owned(),
+        how_it_ended,
+    );
+    let Some(message) = crash_message(&node.last_lines).or_else(|| go_fatal(*status, &node.last_lines))
+    else {
+        return how;
     };
     let message = output::without_path_delimiters(&message, directories);
     format!("{how}: {}", output::normalized(&message))
@@ -75,8 +78,10 @@ fn error_with_details(lines: &[String]) -> Option<String> {
 }
 
 /// The line of Go's `log.Fatal`, which has no level. It begins with the date and the time, and exit status 1 follows.
-fn go_fatal(how: &str, lines: &[String]) -> Option<String> {
-    let last = lines.last().filter(|_| how == "exited with status 1")?;
+fn go_fatal(status: Option<ExitStatus>, lines: &[String]) -> Option<String> {
+    let last = lines
+        .last()
+        .filter(|_| status.and_then(|it| it.code()) == Some(1))?;
     let shape = last.replace(|c: char| c.is_ascii_digit(), "0");
     shape.starts_with("0000/00/00 00:00:00").then(|| last.clone())
 }
@@ -132,6 +137,8 @@ fn final_error(lines: &[String]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
+
     use super::*;
 
     #[test]
@@ -185,12 +192,13 @@ mod tests {
         }
     }
 
-    fn crash(node: &str, line: &str) -> EndedNode {
-        EndedNode {
+    fn crash(node: &str, line: &str) -> Crash {
+        let ended = EndedNode {
             node: node.to_owned(),
             how: format!("{node} exited with status 2"),
             last_lines: vec![line.to_owned()],
-        }
+        };
+        (ended, Some(ExitStatus::from_raw(2 << 8)))
     }
 
     #[test]
@@ -235,11 +243,11 @@ mod tests {
         ] {
             let node = EndedNode {
                 node: "n1".to_owned(),
-                how: format!("n1 exited with status {status}"),
+                how: String::new(),
                 last_lines: output.lines().map(str::to_owned).collect(),
             };
             assert_eq!(
-                identity(&node, &[]),
+                identity(&(node, Some(ExitStatus::from_raw(status << 8))), &[]),
                 format!("exited with status {status}{expected}")
             );
         }

@@ -1,7 +1,9 @@
 //! Describes the exits that were not crashes, and how a system file can declare an exit.
 
 use splitbrain_drivers::secrets::{Length, MASK, truncated};
-use splitbrain_nemesis::process::{Death, ExitClass, RecordedExit, is_program_error, reason_for_exit};
+use splitbrain_nemesis::process::{
+    Death, ExitClass, RecordedExit, how_it_ended, is_program_error, reason_for_exit,
+};
 use splitbrain_reports::assessment::Warning;
 
 use crate::config::test_file::Test;
@@ -77,13 +79,7 @@ fn pattern(death: &Death) -> String {
         .filter(|part| part.len() >= PATTERN_CHARS_MIN)
     {
         Some(part) => regex_lite::escape(part),
-        None => {
-            let ending = death.ending();
-            let verb = ["exited ", "was killed "]
-                .iter()
-                .find_map(|verb| ending.rfind(verb));
-            regex_lite::escape(&ending[verb.unwrap_or(0)..]) + "$"
-        }
+        None => regex_lite::escape(&how_it_ended(death.status)) + "$",
     }
 }
 
