@@ -97,7 +97,7 @@ impl CorruptFile {
         let deadline = Instant::now() + real(PATIENCE);
         while Instant::now() < deadline {
             if let NodeState::Died(death) = arena.nodes.state(node)? {
-                let noticed = super::is_excused(arena, &death);
+                let noticed = arena.nodes.is_excused(&death);
                 self.seen
                     .add_death(arena, "started with the corrupted file", &death);
                 if let Some(last) = self.struck.last_mut() {

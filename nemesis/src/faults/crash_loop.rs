@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use splitbrain_clock::real;
 
 use super::aim::Aim;
-use super::{Arena, Evidence, Fault, FaultError, is_excused};
+use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
 use crate::process::{Death, NodeState, ProcessError};
 use crate::rng;
@@ -75,7 +75,7 @@ impl CrashLoop {
                         Ok(killed) => it.killed.push(killed.pid),
                         Err(ProcessError::Died(death)) => {
                             // A disk fault may restart it.
-                            it.held = is_excused(arena, &death);
+                            it.held = arena.nodes.is_excused(&death);
                             if !it.held {
                                 self.died.push(*death);
                             }

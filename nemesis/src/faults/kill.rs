@@ -4,7 +4,7 @@
 //! then ran.
 
 use super::aim::Aim;
-use super::{Arena, Evidence, Fault, FaultError, is_excused, parallel};
+use super::{Arena, Evidence, Fault, FaultError, parallel};
 use crate::node::Node;
 use crate::process::{Death, Killed, NodeState, ProcessError};
 
@@ -37,7 +37,7 @@ impl Fault for Kill {
             match result {
                 Ok(killed) => self.killed.push((*node, killed)),
                 // A disk fault will restart it.
-                Err(FaultError::Process(ProcessError::Died(death))) if is_excused(arena, &death) => {}
+                Err(FaultError::Process(ProcessError::Died(death))) if arena.nodes.is_excused(&death) => {}
                 Err(FaultError::Process(ProcessError::Died(death))) => self.too_late.push(*death),
                 Err(error) => first_error = first_error.and(Err(error)),
             }

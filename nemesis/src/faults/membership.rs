@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use rand_chacha::ChaCha8Rng;
 
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
-use super::{Arena, Evidence, Fault, FaultError, is_excused};
+use super::{Arena, Evidence, Fault, FaultError};
 use crate::membership::MembersInForce;
 use crate::node::{Node, names};
 use crate::process::NodeState;
@@ -210,7 +210,7 @@ impl Fault for Membership {
 fn with_obstacle(sentence: String, arena: Arena<'_>) -> String {
     let mut crashed = arena.nodes.nodes();
     crashed.retain(
-        |node| matches!(arena.nodes.state(*node), Ok(NodeState::Died(death)) if !is_excused(arena, &death)),
+        |node| matches!(arena.nodes.state(*node), Ok(NodeState::Died(death)) if !arena.nodes.is_excused(&death)),
     );
     if !crashed.is_empty() {
         return format!("{sentence}: {} crashed", names(&crashed));

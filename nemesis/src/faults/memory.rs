@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use splitbrain_clock::real;
 
 use super::aim::Aim;
-use super::{Arena, Effects, Evidence, Fault, FaultError, is_excused};
+use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::node::Node;
 use crate::process::{Cause, Death, LATE_EXIT, LogMark, Memory, NodeState, ProcessError};
 
@@ -168,7 +168,7 @@ impl Fault for NoMemory {
             match arena.nodes.deny_memory(node) {
                 Ok(pid) => self.struck.push((node, pid)),
                 // Another fault will restart it.
-                Err(ProcessError::Died(death)) if is_excused(arena, &death) => {}
+                Err(ProcessError::Died(death)) if arena.nodes.is_excused(&death) => {}
                 Err(ProcessError::Died(death)) => self.too_late.push(*death),
                 Err(error) => return Err(error.into()),
             }
@@ -266,5 +266,5 @@ impl Fault for NoMemory {
 
 /// Whether the fault that limited the process `pid` restarts the node. Behind a wrapper, another process has died.
 fn is_expected(arena: Arena<'_>, death: &Death, pid: u32) -> bool {
-    death.is_for_want_of_memory() || death.pid == pid && is_excused(arena, death)
+    death.is_for_want_of_memory() || death.pid == pid && arena.nodes.is_excused(death)
 }

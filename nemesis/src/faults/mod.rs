@@ -135,7 +135,7 @@ impl Evidence {
 
     /// Adds a process exit. It supports the fault if a disk or memory fault explains it, and contradicts it otherwise.
     fn add_death(&mut self, arena: Arena<'_>, when: &str, death: &Death) {
-        match is_excused(arena, death) {
+        match arena.nodes.is_excused(death) {
             true => self.sentences.push(format!("{when}, {}", death.in_short())),
             false => self.objections.push(format!("{when}, {death}")),
         }
@@ -407,19 +407,6 @@ fn runs_again(arena: Arena<'_>, node: Node, before: u32) -> Result<Evidence, Fau
         NodeState::Died(death) => evidence.add_death(arena, "restarted", &death),
     }
     Ok(evidence)
-}
-
-/// Whether a node's exit is declared, or a fault may account for it. The node is then restarted, if possible.
-pub(crate) fn is_excused(arena: Arena<'_>, death: &Death) -> bool {
-    let disk = arena.nodes.disk(death.node);
-    let is_corrupted = arena
-        .nodes
-        .data(death.node)
-        .is_some_and(|data| data.is_corrupted());
-    is_corrupted
-        || arena.nodes.is_declared(death)
-        || death.is_for_want_of_memory()
-        || disk.is_some_and(|disk| disk.excuses(death))
 }
 
 /// The current end of a node's logs.

@@ -5,7 +5,7 @@
 //! SIGCONT (unless the process was killed meanwhile), and none was stopped afterwards.
 
 use super::aim::Aim;
-use super::{Arena, Evidence, Fault, FaultError, is_excused};
+use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
 use crate::process::{Death, NodeState, ProcessError, ThreadStates};
 
@@ -39,7 +39,7 @@ impl Fault for Pause {
                 // It received the signal, so it must be resumed. The evidence records how many threads stopped.
                 Err(ProcessError::Late { .. }) => self.paused.push((node, arena.nodes.thread_states(node)?)),
                 // A disk fault will restart it.
-                Err(ProcessError::Died(death)) if is_excused(arena, &death) => {}
+                Err(ProcessError::Died(death)) if arena.nodes.is_excused(&death) => {}
                 Err(ProcessError::Died(death)) => self.too_late.push(*death),
                 Err(error) => return Err(error.into()),
             }

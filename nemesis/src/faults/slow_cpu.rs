@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use splitbrain_clock::real;
 
 use super::aim::Aim;
-use super::{Arena, Evidence, Fault, FaultError, is_excused};
+use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
 use crate::process::{Death, NodeState, ProcessError, ThreadStates, Throttle, Throttled};
 
@@ -63,7 +63,7 @@ impl Fault for SlowCpu {
             match arena.nodes.throttle(node) {
                 Ok(throttle) => self.throttles.push((node, throttle)),
                 // A disk fault will restart it.
-                Err(ProcessError::Died(death)) if is_excused(arena, &death) => {}
+                Err(ProcessError::Died(death)) if arena.nodes.is_excused(&death) => {}
                 Err(ProcessError::Died(death)) => self.too_late.push(*death),
                 Err(error) => return Err(error.into()),
             }

@@ -68,7 +68,7 @@ impl Terminate {
                     return Ok(());
                 }
                 // A disk fault will restart it.
-                NodeState::Died(death) if super::is_excused(arena, &death) => {
+                NodeState::Died(death) if arena.nodes.is_excused(&death) => {
                     let after = Some(asked.elapsed());
                     let died = Some(death);
                     self.ended.push((node, Ended { pid, after, died }));
@@ -106,7 +106,7 @@ impl Fault for Terminate {
         for node in self.aim.choose(arena, is_running)? {
             match arena.nodes.ask_to_end(node) {
                 Ok(pid) => asked.push((node, pid)),
-                Err(ProcessError::Died(death)) if super::is_excused(arena, &death) => {}
+                Err(ProcessError::Died(death)) if arena.nodes.is_excused(&death) => {}
                 Err(ProcessError::Died(death)) => self.died.push(*death),
                 Err(error) => first_error = first_error.and(Err(error.into())),
             }

@@ -1,5 +1,6 @@
 //! The rule for exits that the harness did not request, and their record.
 
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
 use std::os::unix::process::ExitStatusExt as _;
@@ -11,6 +12,8 @@ use regex_lite::Regex;
 use super::message::Message;
 use super::output::Position;
 use super::{Cause, Death, NodeProcess, is_program_error, reason_for_exit};
+use crate::data::DataDirectory;
+use crate::disk::Disk;
 
 /// How many different exits of a node are kept. Further ones are counted with the last one of their class.
 const DISTINCT_MAX: usize = 8;
@@ -53,6 +56,12 @@ pub struct SupervisedExit {
 }
 
 impl SupervisedExit {
+    /// Whether the restart policy may account for it.
+    pub(super) fn is_restartable(&self, death: &Death) -> bool {
+        self.status.code().is_some()
+            && (self.is_failed_start || !death.message(&death.last_lines).is_crash_report)
+    }
+
     pub fn append_to(&self, path: &Path) -> io::Result<()> {
         let fields = (
             &self.name,
@@ -90,6 +99,43 @@ impl SupervisedExit {
     }
 }
 
+/// What accounts for an exit. It is determined once, because faults heal and logs grow afterward.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Explanation {
+    /// The class according to the faults alone.
+    pub(super) of_fault: Option<ExitClass>,
+    pub(super) is_declared: bool,
+    /// Whether the node had read a corrupted file.
+    pub(super) is_corrupted: bool,
+}
+
+impl Explanation {
+    /// Of an undeclared exit, given the FUSE disk and the data directory of its node.
+    pub(super) fn of(death: &Death, disk: Option<&Disk>, data: Option<&DataDirectory>) -> Self {
+        let is_corrupted = data.is_some_and(DataDirectory::is_corrupted);
+        let names_error = death.is_for_want_of_memory()
+            || is_corrupted && Cause::Corruption.is_named_by(&death.message(&death.last_lines));
+        let of_fault = names_error
+            .then_some(ExitClass::Injected)
+            .or_else(|| disk?.classify(death))
+            // A server without checksums, such as etcd's bbolt, can fail in any way once it has read a corrupted file.
+            .or(is_corrupted.then_some(ExitClass::Unexplained));
+        Self {
+            of_fault,
+            is_declared: false,
+            is_corrupted,
+        }
+    }
+
+    /// `None` for a crash.
+    pub(super) fn class(self) -> Option<ExitClass> {
+        match self.is_declared && self.of_fault != Some(ExitClass::Injected) {
+            true => Some(ExitClass::Declared),
+            false => self.of_fault,
+        }
+    }
+}
+
 /// What a node may exit with, and what it has exited with.
 #[derive(Debug, Default)]
 pub(super) struct Exits {
@@ -97,6 +143,8 @@ pub(super) struct Exits {
     /// The file of its supervisor, and how much of it has been read.
     supervised: Option<(PathBuf, u64)>,
     pub(super) recorded: Vec<RecordedExit>,
+    /// By process ID, because the node may have been restarted when a fault asks about its exit.
+    pub(super) explanations: BTreeMap<u32, Explanation>,
 }
 
 impl Exits {
@@ -108,7 +156,7 @@ impl Exits {
     }
 
     /// Whether a pattern matches a line of the message, or the description of the status.
-    pub(super) fn declares(&self, death: &Death) -> bool {
+    fn declares(&self, death: &Death) -> bool {
         let (message, ending) = (death.message(&death.last_lines), death.ending());
         // A server may log a declared condition, and then crash while it handles it.
         let lines = message
@@ -119,7 +167,7 @@ impl Exits {
         lines.any(|line| self.declared.iter().any(|pattern| pattern.is_match(line)))
     }
 
-    fn record(&mut self, death: &Death, class: ExitClass) {
+    pub(super) fn record(&mut self, death: &Death, class: ExitClass) {
         let words = |death: &Death| {
             let reason = reason_for_exit(&death.last_lines).unwrap_or_default();
             (death.status, reason.replace(|c: char| c.is_ascii_digit(), ""))
@@ -153,35 +201,14 @@ impl NodeProcess {
         self
     }
 
-    /// Records an exit unless it is a crash, and returns its class. `supervised` is given if a restart policy applies.
-    pub(super) fn classify(
-        &mut self,
-        death: &Death,
-        supervised: Option<&SupervisedExit>,
-    ) -> Option<ExitClass> {
-        let message = death.message(&death.last_lines);
-        let of_disk = self.disk.as_ref().and_then(|disk| disk.classify(death));
-        // A server without checksums, such as etcd's bbolt, can fail in any way once it has read a corrupted file.
-        let is_corrupted = self
-            .data
-            .as_ref()
-            .is_some_and(crate::data::DataDirectory::is_corrupted);
-        let is_restartable = supervised
-            .is_some_and(|it| it.status.code().is_some() && (it.is_failed_start || !message.is_crash_report));
-        let class = if death.is_for_want_of_memory()
-            || of_disk == Some(ExitClass::Injected)
-            || is_corrupted && Cause::Corruption.is_named_by(&message)
-        {
-            ExitClass::Injected
-        } else if self.exits.declares(death) {
-            ExitClass::Declared
-        } else if of_disk.is_some() || is_corrupted || is_restartable {
-            ExitClass::Unexplained
-        } else {
-            return None;
+    /// Determines what accounts for an exit, and stores the result.
+    pub(super) fn explain(&mut self, death: &Death) -> Explanation {
+        let explanation = Explanation {
+            is_declared: self.exits.declares(death),
+            ..Explanation::of(death, self.disk.as_ref(), self.data.as_ref())
         };
-        self.exits.record(death, class);
-        Some(class)
+        self.exits.explanations.insert(death.pid, explanation);
+        explanation
     }
 }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
+use super::exits::Explanation;
 use super::{
     ClockControl, Death, Exited, Killed, LogFiles, Memory, NodeProcess, NodeState, ProcessError,
     RecordedExit, ThreadStates, Throttle,
@@ -98,9 +99,12 @@ pub trait Nodes: Sync {
         false
     }
 
-    /// Whether the system file declares this exit. The node is then restarted.
-    fn is_declared(&self, _death: &Death) -> bool {
-        false
+    /// Whether an exit is declared, or a fault may account for it. The node is then restarted, if possible.
+    fn is_excused(&self, death: &Death) -> bool {
+        let (disk, data) = (self.disk(death.node), self.data(death.node));
+        Explanation::of(death, disk.as_ref(), data.as_ref())
+            .class()
+            .is_some()
     }
 
     /// Whether its clock uses libfaketime, which affects none of its programs.
@@ -220,8 +224,17 @@ impl NodeProcesses {
         Ok(deaths)
     }
 
+    /// Whether a node may remain down after this exit. After a disk or memory fault, it must have been restarted.
     fn is_expected(&self, death: &Death) -> bool {
-        self.is_corrupted(death.node) || self.is_declared(death)
+        let explanation = self.explanation(death);
+        explanation.is_corrupted || explanation.is_declared
+    }
+
+    fn explanation(&self, death: &Death) -> Explanation {
+        let stored = self.with(death.node, |it| {
+            Ok(it.exits.explanations.get(&death.pid).copied())
+        });
+        stored.ok().flatten().unwrap_or_default()
     }
 
     /// The exits that were not crashes.
@@ -358,9 +371,8 @@ impl Nodes for NodeProcesses {
             .flatten()
     }
 
-    fn is_declared(&self, death: &Death) -> bool {
-        self.with(death.node, |process| Ok(process.exits.declares(death)))
-            .unwrap_or_default()
+    fn is_excused(&self, death: &Death) -> bool {
+        self.explanation(death).class().is_some()
     }
 
     fn ignores_libfaketime(&self, node: Node) -> bool {

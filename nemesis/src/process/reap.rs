@@ -6,7 +6,6 @@ use super::{
     Cause, Death, ExitClass, Exited, LATE_EXIT, LogMark, NodeProcess, ProcessError, SIGNAL_PATIENCE, State,
     descendants,
 };
-use crate::data::DataDirectory;
 use nix::sys::signal::Signal;
 use splitbrain_clock::real;
 use std::os::unix::process::ExitStatusExt;
@@ -91,9 +90,11 @@ impl NodeProcess {
             };
             let last_lines = self.output.last_lines_between(&self.logs, exit.output);
             let death = self.death(exit.pid, Some(exit.name.clone()), exit.status, last_lines);
-            if self.classify(&death, Some(&exit)).is_none() {
+            let of_policy = exit.is_restartable(&death).then_some(ExitClass::Unexplained);
+            let Some(class) = self.explain(&death).class().or(of_policy) else {
                 return Ok(Some(death));
-            }
+            };
+            self.exits.record(&death, class);
             // What this process has logged cannot explain the exit of the next one.
             self.logs_at_denial = LogMark::new(self.all_logs(), self.disk.as_ref());
             self.disk
@@ -109,15 +110,18 @@ impl NodeProcess {
         status: ExitStatus,
     ) -> ProcessError {
         let death = self.death(pid, program, status, self.output.last_lines(&self.logs));
-        let is_declared = self.classify(&death, None) == Some(ExitClass::Declared);
+        let explanation = self.explain(&death);
+        if let Some(class) = explanation.class() {
+            self.exits.record(&death, class);
+        }
+        let is_declared = explanation.class() == Some(ExitClass::Declared);
         if is_declared && matches!(self.state, State::Up { leaving: true, .. }) {
             self.state = State::Down;
             return ProcessError::NotRunning(self.node);
         }
         // A fault restarts the node whose exit it excuses.
-        let is_excused = self.disk.as_ref().is_some_and(|disk| disk.excuses(&death))
-            || self.data.as_ref().is_some_and(DataDirectory::is_corrupted);
-        self.restart_at = (is_declared && !is_excused).then(|| Instant::now() + RESTART_DELAY);
+        self.restart_at =
+            (is_declared && explanation.of_fault.is_none()).then(|| Instant::now() + RESTART_DELAY);
         self.state = State::Died(death.clone());
         ProcessError::Died(Box::new(death))
     }
