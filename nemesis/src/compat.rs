@@ -6,8 +6,10 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::conductor::{ConductError, Conducted, Event, Held, Hold, StopRequest, conduct_paced};
+use crate::data::DataDirectory;
 use crate::faults::{Arena, minority_corruption, stalled_clock};
 use crate::node::NodeSet;
+use crate::process::Death;
 use crate::schedule::corruption::Corruption;
 use crate::schedule::{CustomFault, FaultKind, FaultVariant, Schedule};
 
@@ -28,6 +30,22 @@ pub fn conduct_holding(
         let held = step.healed().filter(|held| held.event.removes_leader());
         held.map_or(Hold::Release, &mut *hold)
     })
+}
+
+impl DataDirectory {
+    /// The exits of the node since its first corruption. They are not crashes.
+    /// [`NodeProcesses::exits`](crate::process::NodeProcesses::exits) also has their classes.
+    #[must_use]
+    pub fn exits(&self) -> Vec<Death> {
+        self.exits.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn record_exit(&self, death: &Death) {
+        if self.is_corrupted() {
+            let mut exits = self.exits.lock().unwrap_or_else(PoisonError::into_inner);
+            exits.push(death.clone());
+        }
+    }
 }
 
 /// A built-in variant that was added after release 6a9949f.

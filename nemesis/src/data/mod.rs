@@ -25,6 +25,8 @@ pub struct DataDirectory {
     root: PathBuf,
     logs: Vec<PathBuf>,
     state: Arc<Mutex<State>>,
+    /// Only `compat` uses it.
+    pub(crate) exits: Arc<Mutex<Vec<Death>>>,
 }
 
 #[derive(Debug, Default)]
@@ -32,7 +34,6 @@ struct State {
     reads: Reads,
     /// The changes that may still be reverted, oldest first.
     changes: VecDeque<Change>,
-    exits: Vec<Death>,
 }
 
 #[derive(Debug)]
@@ -50,6 +51,7 @@ impl DataDirectory {
             root,
             logs: Vec::new(),
             state: Arc::default(),
+            exits: Arc::default(),
         }
     }
 
@@ -74,19 +76,6 @@ impl DataDirectory {
     #[must_use]
     pub fn corrupted_files(&self) -> Vec<CorruptedFile> {
         self.state().reads.files()
-    }
-
-    /// The exits of the node since its first corruption. They are not crashes.
-    #[must_use]
-    pub fn exits(&self) -> Vec<Death> {
-        self.state().exits.clone()
-    }
-
-    pub(crate) fn record_exit(&self, death: &Death) {
-        let mut state = self.state();
-        if state.reads.may_have_effect() {
-            state.exits.push(death.clone());
-        }
     }
 
     /// The relative paths of the regular files of 1 to `BYTES_MAX` bytes, in order. Symbolic links are not followed,
