@@ -6,6 +6,8 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::Path;
 
+use super::message::is_fatal;
+
 /// The read limit, regardless of line length. A backtrace takes tens of kilobytes.
 const TAIL_BYTES: u64 = 64 * 1024;
 
@@ -97,32 +99,8 @@ pub(super) fn select_tail<'a>(all: impl Iterator<Item = &'a str>, count: usize) 
     places.into_iter().map(|at| without_colors(lines[at])).collect()
 }
 
-/// What the runtimes of Rust, Go, Java, Erlang and C, and common servers, write when a process aborts.
-const FATAL: [&str; 13] = [
-    "panicked at",
-    "panic: ",
-    "fatal error: ",
-    "Exception in thread",
-    "Caused by: ",
-    "Kernel pid terminated",
-    "terminate called",
-    "Assertion ",
-    "ASSERTION FAILED",
-    "PANIC: ",
-    "Fatal assertion",
-    "[FATAL]",
-    "Sanitizer: ",
-];
-
 fn fatal_line(lines: &[impl AsRef<str>]) -> Option<usize> {
     lines.iter().rposition(|line| is_fatal(line.as_ref()))
-}
-
-fn is_fatal(line: &str) -> bool {
-    let is_of_glog = line.contains("] Check failed: ") && without_colors(line).starts_with('F');
-    // Redis and Valkey name the expression on the line after `ASSERTION FAILED`.
-    let is_of_redis = line.contains("==> ") && line.contains("' is not true");
-    is_of_glog || is_of_redis || FATAL.iter().any(|marker| line.contains(marker))
 }
 
 /// The panic or exception among the last lines of a process, or else the very last line.

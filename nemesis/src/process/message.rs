@@ -4,26 +4,34 @@ use std::process::ExitStatus;
 
 use nix::libc;
 
-use super::reported_signal;
+use super::{reported_signal, without_colors};
 
-/// What the runtimes of Go, Rust, the JVM, .NET, Erlang, C and C++ write about an error that nothing handled.
-const REPORT_PREFIXES: [&str; 4] = [
-    "panic: ",
-    "fatal error: ",
-    "Unhandled exception",
-    "terminate called",
-];
+/// What begins the line with which a runtime reports an error that nothing handled: two of Go, and one of C++.
+const REPORT_PREFIXES: [&str; 3] = ["panic: ", "fatal error: ", "terminate called"];
+/// The same for .NET. Python's asyncio logs it too and continues, so it is not quoted as the reason for an exit.
+const DOTNET_PREFIX: &str = "Unhandled exception";
+/// What occurs within such a line.
 const REPORT_PHRASES: [&str; 5] = [
-    "panicked at",
-    "Exception in thread",
-    "Kernel pid terminated",
-    "Assertion `",
-    "Sanitizer: ",
+    "panicked at",           // Rust
+    "Exception in thread",   // The JVM
+    "Kernel pid terminated", // Erlang
+    "Assertion `",           // glibc
+    "Sanitizer: ",           // The sanitizers of LLVM and GCC
+];
+/// What gives the reason for an exit, but is no crash report by itself.
+const REASON_PHRASES: [&str; 6] = [
+    "Caused by: ",      // The JVM
+    "Assertion ",       // InnoDB
+    "ASSERTION FAILED", // Redis and Valkey
+    "PANIC: ",          // PostgreSQL
+    "Fatal assertion",  // MongoDB
+    "[FATAL]",          // InnoDB
 ];
 /// The reports of invalid memory accesses, by Go, the JVM and glibc. No injected error explains one.
 const DEFECT_PREFIXES: &str = "panic: runtime error|[signal SIGSEGV|SIGSEGV: |#  SIGSEGV|#  SIGILL|#  SIGFPE|malloc(): |\
     realloc(): |free(): |munmap_chunk(): |double free|corrupted size vs|corrupted double-linked|*** stack smashing";
-/// The exceptions of Python that correspond to the runtime errors of Go. A traceback also quotes the error that was being handled.
+/// The exceptions of CPython that correspond to the runtime errors of Go. Its traceback also quotes the error that was
+/// being handled, so a defect in the handler of a disk error would otherwise count as naming that error.
 const PYTHON_DEFECTS: &str = "AttributeError|TypeError|NameError|UnboundLocalError|IndexError|KeyError";
 
 /// Why a process exited, according to its output.
@@ -78,10 +86,23 @@ fn is_defect(line: &str) -> bool {
     DEFECT_PREFIXES.split('|').any(|it| line.starts_with(it)) && !line.ends_with("Cannot allocate memory")
 }
 
+/// Whether a line gives the reason why a process aborts. It may follow the prefix of a logger.
+pub(super) fn is_fatal(line: &str) -> bool {
+    let is_of_glog = line.contains("] Check failed: ") && without_colors(line).starts_with('F');
+    // Redis and Valkey name the expression on the line after `ASSERTION FAILED`.
+    let is_of_redis = line.contains("==> ") && line.contains("' is not true");
+    let mut phrases = REPORT_PREFIXES
+        .iter()
+        .chain(&REPORT_PHRASES)
+        .chain(&REASON_PHRASES);
+    is_of_glog || is_of_redis || phrases.any(|it| line.contains(it))
+}
+
 /// The lines from the start of the first crash report, because one failure can bring down several threads.
 pub(super) fn crash_report(lines: &[String]) -> Option<&[String]> {
     let starts_report = |line: &String| {
         REPORT_PREFIXES.iter().any(|it| line.starts_with(it))
+            || line.starts_with(DOTNET_PREFIX)
             || REPORT_PHRASES.iter().any(|it| line.contains(it))
             || is_defect(line)
     };
