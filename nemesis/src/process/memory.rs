@@ -17,9 +17,7 @@ use procfs::FromRead as _;
 use procfs::process::{LimitValue, Limits, Status};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
-use super::{
-    BEGINNING_MAX, LogMark, NodeProcess, ProcessError, SIGNAL_PATIENCE, SIGNAL_POLL, State, threads,
-};
+use super::{BEGINNING_MAX, LogMark, NodeProcess, ProcessError, SIGNAL_POLL, SIGNAL_TIMEOUT, State, threads};
 
 /// The limit during the fault, in bytes, which is less than any process has mapped.
 const NOTHING: u64 = 4096;
@@ -139,7 +137,7 @@ impl NodeProcess {
     /// # Errors
     /// If it is not running, or has crashed.
     pub fn memory(&mut self) -> Result<Memory, ProcessError> {
-        let deadline = Instant::now() + SIGNAL_PATIENCE;
+        let deadline = Instant::now() + SIGNAL_TIMEOUT;
         loop {
             let (pid, mut limits) = (self.pid()?, self.limits()?);
             if !limits.is_empty() {
@@ -182,7 +180,7 @@ impl NodeProcess {
         if let Some(others) = &mut self.descendants {
             others.is_memory_limited = true;
         }
-        let deadline = Instant::now() + SIGNAL_PATIENCE;
+        let deadline = Instant::now() + SIGNAL_TIMEOUT;
         loop {
             let mut free = self.limits()?;
             free.retain(|limit| !limit.is_denied() && !limit.is_exempt(self.original_limits()));
@@ -238,7 +236,7 @@ impl NodeProcess {
     /// # Errors
     /// If it is not running, has crashed, or a system call fails.
     pub fn give_back_memory(&mut self) -> Result<(), ProcessError> {
-        let deadline = Instant::now() + SIGNAL_PATIENCE;
+        let deadline = Instant::now() + SIGNAL_TIMEOUT;
         loop {
             let limits = self.limits()?;
             let State::Up { denied, .. } = &self.state else {

@@ -20,6 +20,7 @@ mod output;
 mod preload;
 mod programs;
 mod reap;
+mod signals;
 mod threads;
 mod throttle;
 mod versions;
@@ -27,14 +28,10 @@ mod virtual_clock;
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::PoisonError;
-use std::thread;
 use std::time::{Duration, Instant};
-
-use nix::sys::signal::Signal;
 
 pub use candor::Candor;
 pub(crate) use cause::Cause;
@@ -52,8 +49,6 @@ pub use preload::find_faketime;
 pub use threads::cpu_ticks;
 pub use throttle::{Throttle, Throttled};
 
-use splitbrain_clock::real;
-
 use crate::data::DataDirectory;
 use crate::disk::Disk;
 use crate::network::Namespace;
@@ -68,7 +63,7 @@ use throttle::Gate;
 pub const CORRUPTED: &str = "SPLITBRAIN_CORRUPTED";
 
 /// The timeout for a signal to stop or resume a process. A thread that is waiting for a disk reacts late.
-const SIGNAL_PATIENCE: Duration = Duration::from_secs(5);
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
 const SIGNAL_POLL: Duration = Duration::from_micros(200);
 /// The time after which a program has certainly finished loading.
 const BEGINNING_MAX: Duration = Duration::from_millis(500);
@@ -89,7 +84,7 @@ pub enum ProcessError {
     #[error("{0}")]
     Died(Box<Death>),
     /// The node did not react to a signal in time.
-    #[error("{node} was not {state} within {} s of the signal", SIGNAL_PATIENCE.as_secs())]
+    #[error("{node} was not {state} within {} s of the signal", SIGNAL_TIMEOUT.as_secs())]
     Late {
         /// The node.
         node: Node,
@@ -389,148 +384,6 @@ impl NodeProcess {
         Ok(pid)
     }
 
-    /// Kills all of its processes with SIGKILL, even if they are paused, and waits until they have exited.
-    ///
-    /// # Errors
-    /// If it is not running, had already crashed, or cannot be waited for.
-    pub fn kill(&mut self) -> Result<Killed, ProcessError> {
-        self.signal(Signal::SIGKILL)?;
-        self.release_file_operation(false);
-        self.wait_for_kill()
-    }
-
-    /// Like `kill`, but also cuts the power of its FUSE disk, if it has one. A sync in progress, which even a killed
-    /// process waits for, then has no effect.
-    ///
-    /// # Errors
-    /// As [`kill`](Self::kill).
-    pub fn cut_power(&mut self) -> Result<Killed, ProcessError> {
-        self.signal(Signal::SIGKILL)?;
-        if let Some(disk) = &self.disk {
-            disk.go_dark();
-        }
-        self.release_file_operation(false);
-        self.wait_for_kill()
-    }
-
-    /// A thread whose file operation is held for a trigger cannot react to a signal.
-    fn release_file_operation(&self, survives: bool) {
-        self.disk.iter().for_each(|disk| disk.signalled(survives));
-    }
-
-    fn wait_for_kill(&mut self) -> Result<Killed, ProcessError> {
-        let State::Up { child, leaving, .. } = &mut self.state else {
-            unreachable!("signal checks that it runs")
-        };
-        let (pid, leaving) = (child.id(), *leaving);
-        if !self
-            .group(pid)
-            .end_others(real(SIGNAL_PATIENCE))
-            .map_err(|source| self.io("killing the process group", source))?
-        {
-            return Err(self.late("dead"));
-        }
-        let State::Up { child, .. } = &mut self.state else {
-            unreachable!("it was up a moment ago")
-        };
-        let status = child
-            .wait()
-            .map_err(|source| self.io("waiting for the exit", source))?;
-        if status.signal() == Some(Signal::SIGKILL as i32) {
-            self.state = State::Down;
-            return Ok(Killed { pid, status });
-        }
-        // It exited before the signal arrived.
-        if leaving && reap::is_orderly(status) {
-            self.state = State::Down;
-            return Err(ProcessError::NotRunning(self.node));
-        }
-        Err(self.record_death(pid, None, status))
-    }
-
-    /// Sends SIGTERM to its processes, and returns its process ID. The node is down once all of them have exited, if
-    /// the first did so by that signal or with status 0 or 143. Any other exit is a crash.
-    ///
-    /// # Errors
-    /// If it is not running, or has crashed.
-    pub fn ask_to_end(&mut self) -> Result<u32, ProcessError> {
-        let pid = self.pid()?;
-        match self.forwards_termination {
-            true => nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid.cast_signed()), Signal::SIGTERM)
-                .map_err(|errno| self.io("signalling", errno.into()))?,
-            false => self.signal(Signal::SIGTERM)?,
-        }
-        self.release_file_operation(true);
-        if let State::Up { leaving, .. } = &mut self.state {
-            *leaving = true;
-        }
-        Ok(pid)
-    }
-
-    /// Starts alternately stopping and resuming all of its processes, so that they run for a fifth of the time.
-    ///
-    /// # Errors
-    /// If it is not running, has crashed, or the throttling thread cannot be started.
-    pub fn throttle(&mut self) -> Result<Throttle, ProcessError> {
-        let pid = self.pid()?;
-        Throttle::start(self.group(pid), self.gate.clone()).map_err(|source| self.io("throttling", source))
-    }
-
-    /// Pauses it with SIGSTOP, and waits until all of its threads are stopped. It may already be paused.
-    ///
-    /// # Errors
-    /// If it is not running, has crashed, or does not stop in time. In the last case, it counts as paused.
-    pub fn pause(&mut self) -> Result<ThreadStates, ProcessError> {
-        self.pid()?;
-        // Prevent a throttle from resuming it.
-        *self.gate.lock().unwrap_or_else(PoisonError::into_inner) = true;
-        self.signal(Signal::SIGSTOP)?;
-        self.release_file_operation(true);
-        // From here on it must be resumed, however long its threads take to stop.
-        self.set_paused(true);
-        self.wait_for_threads("paused", |states| states.stopped == states.threads)
-    }
-
-    /// Resumes it with SIGCONT, and waits until none of its threads is stopped.
-    ///
-    /// # Errors
-    /// If it is not running, has crashed, or does not resume in time.
-    pub fn resume(&mut self) -> Result<ThreadStates, ProcessError> {
-        let gate = self.gate.clone();
-        // Prevent a throttle from stopping it until it has been observed running.
-        let mut held = gate.lock().unwrap_or_else(PoisonError::into_inner);
-        self.signal(Signal::SIGCONT)?;
-        let states = self.wait_for_threads("resumed", |states| states.stopped == 0)?;
-        *held = false;
-        self.set_paused(false);
-        Ok(states)
-    }
-
-    /// Its current thread counts. A throttled node is observed while it is allowed to run.
-    ///
-    /// # Errors
-    /// If it is not running, or has crashed.
-    pub fn thread_states(&mut self) -> Result<ThreadStates, ProcessError> {
-        let gate = self.gate.clone();
-        let is_paused = gate.lock().unwrap_or_else(PoisonError::into_inner);
-        if splitbrain_clock::is_virtual() {
-            // A tracer stops and resumes threads briefly, so a single count can be misleading.
-            let stopped = |states: ThreadStates| if *is_paused { states.threads } else { 0 };
-            match self.wait_for_threads("counted", |states| states.stopped == stopped(states)) {
-                Err(ProcessError::Late { .. }) => {}
-                counted => return counted,
-            }
-        }
-        self.count_threads()
-    }
-
-    fn count_threads(&mut self) -> Result<ThreadStates, ProcessError> {
-        let pid = self.pid()?;
-        self.group(pid)
-            .threads()
-            .map_err(|source| self.io("reading the threads", source))
-    }
-
     /// Its current state. This call detects unexpected exits, and restarts it after a declared one.
     ///
     /// # Errors
@@ -570,38 +423,6 @@ impl NodeProcess {
         Group {
             first,
             namespace: self.namespace,
-        }
-    }
-
-    /// Signals all of its processes. The group ID cannot have been reused, because its leader has not been reaped.
-    fn signal(&mut self, signal: Signal) -> Result<(), ProcessError> {
-        let pid = self.pid()?;
-        self.group(pid)
-            .signal(signal)
-            .map_err(|source| self.io("signalling", source))
-    }
-
-    fn wait_for_threads(
-        &mut self,
-        state: &'static str,
-        done: impl Fn(ThreadStates) -> bool,
-    ) -> Result<ThreadStates, ProcessError> {
-        let deadline = Instant::now() + real(SIGNAL_PATIENCE);
-        loop {
-            let states = self.count_threads()?;
-            if done(states) {
-                return Ok(states);
-            }
-            if Instant::now() >= deadline {
-                return Err(self.late(state));
-            }
-            thread::sleep(real(SIGNAL_POLL));
-        }
-    }
-
-    fn set_paused(&mut self, now: bool) {
-        if let State::Up { paused, .. } = &mut self.state {
-            *paused = now;
         }
     }
 
@@ -652,8 +473,8 @@ fn prepare(
 }
 
 fn open_log(path: &Path) -> io::Result<File> {
-    if let Some(folder) = path.parent() {
-        fs::create_dir_all(folder)?;
+    if let Some(directory) = path.parent() {
+        fs::create_dir_all(directory)?;
     }
     OpenOptions::new().create(true).append(true).open(path)
 }

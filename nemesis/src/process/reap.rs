@@ -3,7 +3,7 @@
 use super::group::Group;
 use super::message::Message;
 use super::{
-    Cause, Death, ExitClass, Exited, LATE_EXIT, LogMark, NodeProcess, ProcessError, SIGNAL_PATIENCE, State,
+    Cause, Death, ExitClass, Exited, LATE_EXIT, LogMark, NodeProcess, ProcessError, SIGNAL_TIMEOUT, State,
     descendants,
 };
 use nix::sys::signal::Signal;
@@ -41,7 +41,7 @@ impl NodeProcess {
             Ok(group.first_has_ended()?
                 && match leaving {
                     true => group.others()?.is_empty(),
-                    false => group.end_others(real(SIGNAL_PATIENCE))?,
+                    false => group.end_others(real(SIGNAL_TIMEOUT))?,
                 })
         };
         let is_over = is_over().map_err(|source| self.io("watching the process group", source))?;
@@ -73,7 +73,7 @@ impl NodeProcess {
 
     fn kill_rest(&mut self, group: Group) -> Result<(), ProcessError> {
         let killed = group.signal(Signal::SIGKILL);
-        let killed = killed.and_then(|()| group.end_others(real(SIGNAL_PATIENCE)));
+        let killed = killed.and_then(|()| group.end_others(real(SIGNAL_TIMEOUT)));
         let reaped = killed.and_then(|_| match &mut self.state {
             State::Up { child, .. } => child.wait().map(drop),
             State::Down | State::Died(_) => Ok(()),
