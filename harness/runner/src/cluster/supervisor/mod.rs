@@ -3,11 +3,13 @@
 //!
 //! Faults signal every process of a node directly, so the supervisor forwards nothing but the stop signal of a container.
 
+mod set_up;
+mod state;
+
 use std::collections::BTreeMap;
 use std::ffi::CString;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::fs;
+use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus};
@@ -19,131 +21,23 @@ use nix::libc;
 use nix::sys::prctl;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, raise, signal};
-use splitbrain_clock::{host_time, real};
-use splitbrain_consensus::NodeId;
+use splitbrain_clock::real;
 use splitbrain_nemesis::process::{CORRUPTED, SupervisedExit, is_program_error, reported_signal};
-use splitbrain_systems::{Container, NodePlan, Ready, Task, state_dir};
+use splitbrain_systems::{Container, NodePlan, Ready, Task};
 
-use super::container::{self, Entered};
+use super::container::Entered;
 use super::membership::orders;
 use super::readiness::{Output, Probe, Timing, cannot_start, failing_check};
 use super::restarts::{self, Attempt};
-use super::{descendants, exec, isolation, sdk};
+use super::{descendants, exec, sdk};
+use state::{COMPLETED, PENDING, SET_UP, STARTED, UNHEALTHY};
+pub(super) use state::{UPGRADED, completed_since, note, prepare, prepare_later, read_plan, reset};
+pub(crate) use state::{has_completed, notes, pending, template_files, unhealthy};
 
-/// Files in a node's state directory: its plan, whether its set-up is done, and what it waits for (nothing, once it is ready).
-const PLAN: &str = "plan.json";
-const SET_UP: &str = "set-up";
-const PENDING: &str = "pending";
-/// These two are named after the conditions of `depends-on`.
-const STARTED: &str = "started";
-const COMPLETED: &str = "completed";
-/// Why the health check of a node that another waits for has failed for good.
-const UNHEALTHY: &str = "unhealthy";
-const NOTES: &str = "notes";
-const TEMPLATES: &str = "templates";
-
-/// The variable that makes a supervisor execute the plan of the upgraded node, and the file of that plan.
-pub(super) const UPGRADED: &str = "SPLITBRAIN_UPGRADED";
-const UPGRADED_PLAN: &str = "upgraded-plan.json";
 pub(super) const POLL: Duration = Duration::from_millis(25);
 /// The pause before a process is restarted or a command is repeated.
 pub(crate) const REPEAT_DELAY: Duration = Duration::from_millis(500);
 static IS_TERMINATING: AtomicBool = AtomicBool::new(false);
-
-/// Stores the plan where the supervisor of `node` finds it.
-pub(super) fn prepare(node: NodeId, plan: &NodePlan) -> io::Result<()> {
-    let dir = state_dir(node);
-    fs::create_dir_all(dir.join("tmp"))?;
-    fs::write(dir.join(PLAN), serde_json::to_vec(plan)?)
-}
-
-/// The same for a node that has joined `generation` times, before or after an upgrade.
-pub(super) fn prepare_later(
-    node: NodeId,
-    plan: &NodePlan,
-    generation: u32,
-    is_upgraded: bool,
-) -> io::Result<()> {
-    let path = plan_path(&state_dir(node), generation, is_upgraded);
-    fs::write(path, serde_json::to_vec(plan)?)
-}
-
-fn plan_path(dir: &Path, generation: u32, is_upgraded: bool) -> PathBuf {
-    let name = if is_upgraded { UPGRADED_PLAN } else { PLAN };
-    match generation {
-        0 => dir.join(name),
-        _ => dir.join(format!("{generation}-{name}")),
-    }
-}
-
-pub(super) fn read_plan(dir: &Path, generation: u32) -> io::Result<NodePlan> {
-    let path = plan_path(dir, generation, is_upgraded());
-    Ok(serde_json::from_str(&fs::read_to_string(path)?)?)
-}
-
-/// Makes the next start of a node its first, and sets what it waits for until then.
-pub(super) fn reset(dir: &Path, pending: &str) -> io::Result<()> {
-    exec::write_atomically(&dir.join(PENDING), pending.as_bytes())?;
-    for entry in fs::read_dir(dir)? {
-        let name = entry?.file_name();
-        if name == SET_UP || name.to_string_lossy().starts_with(COMPLETED) {
-            fs::remove_file(dir.join(name))?;
-        }
-    }
-    Ok(())
-}
-
-/// Adds a note to the results of the run.
-pub(super) fn note(dir: &Path, note: &str) -> io::Result<()> {
-    let mut notes = OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(dir.join(NOTES))?;
-    writeln!(notes, "{note}")
-}
-
-/// What a node waits for; `None` if all its processes are ready.
-pub(crate) fn pending(node: NodeId) -> Option<String> {
-    let pending = fs::read_to_string(state_dir(node).join(PENDING));
-    Some(pending.unwrap_or_else(|_| "its start".to_owned())).filter(|pending| !pending.is_empty())
-}
-
-/// Why a node will not become healthy, if that is so.
-pub(crate) fn unhealthy(node: NodeId) -> Option<String> {
-    fs::read_to_string(state_dir(node).join(UNHEALTHY)).ok()
-}
-
-/// Whether all processes of a node have exited for good.
-pub(crate) fn has_completed(node: NodeId) -> bool {
-    state_dir(node).join(COMPLETED).exists()
-}
-
-/// How long ago that happened.
-pub(super) fn completed_since(node: NodeId) -> Option<Duration> {
-    let modified = fs::metadata(state_dir(node).join(COMPLETED))
-        .ok()?
-        .modified()
-        .ok()?;
-    Some(real(host_time().duration_since(modified).unwrap_or_default()))
-}
-
-/// The files of the test templates in the container of a node that is ready.
-pub(crate) fn template_files(node: NodeId) -> Vec<PathBuf> {
-    let text = fs::read_to_string(state_dir(node).join(TEMPLATES)).unwrap_or_default();
-    text.lines().map(PathBuf::from).collect()
-}
-
-/// Which processes of a node exited without counting as a crash, a sentence each.
-pub(crate) fn notes(node: NodeId) -> Vec<String> {
-    let text = fs::read_to_string(state_dir(node).join(NOTES)).unwrap_or_default();
-    let mut lines: Vec<&str> = text.lines().collect();
-    lines.sort_unstable();
-    let note = |same: &[&str]| match same.len() {
-        1 => format!("{node}: {}", same[0]),
-        times => format!("{node}: {} ({times} times)", same[0]),
-    };
-    lines.chunk_by(|a, b| a == b).map(note).collect()
-}
 
 /// Supervises the node whose state is in `dir`.
 #[must_use]
@@ -227,16 +121,8 @@ struct Supervisor<'a> {
     was_limited: bool,
 }
 
-fn failed(what: &str) -> impl FnOnce(io::Error) -> io::Error {
-    move |error| io::Error::other(format!("cannot {what}: {error}"))
-}
-
 fn memory_limit() -> libc::rlim_t {
     getrlimit(Resource::RLIMIT_DATA).map_or(libc::RLIM_INFINITY, |(soft, _)| soft)
-}
-
-fn is_upgraded() -> bool {
-    std::env::var_os(UPGRADED).is_some()
 }
 
 pub(super) fn is_terminating() -> bool {
@@ -395,76 +281,6 @@ impl Supervisor<'_> {
         exit.append_to(&restarts::exits_file(self.dir))
     }
 
-    fn await_dependencies(&self) -> io::Result<()> {
-        for (index, name, condition) in &self.plan.awaits {
-            self.wait_for(&format!("{name} to be {condition}"))?;
-            let node = NodeId(*index as u16 + 1);
-            let is_met = || match condition.as_str() {
-                "healthy" => pending(node).is_none(),
-                marker => state_dir(node).join(marker).exists(),
-            };
-            while !is_met() {
-                thread::sleep(real(POLL));
-            }
-        }
-        Ok(())
-    }
-
-    fn set_up(&mut self, is_first: bool) -> io::Result<Exited> {
-        let plan = self.plan;
-        if is_first {
-            self.await_dependencies()?;
-        }
-        self.wait_for("its set-up")?;
-        container::layer::note_start(self.dir)
-            .map_err(failed("list the files outside the data directory"))?;
-        if self.generation.is_none() {
-            isolation::isolate(plan, self.dir).map_err(failed("create the namespaces of the node"))?;
-        }
-        fs::create_dir_all(&plan.data).map_err(failed("create the data directory"))?;
-        for (path, content, _) in plan.files.iter().filter(|(_, _, once)| is_first || !once) {
-            if plan.container.is_some() {
-                remove_links(path, &plan.data).map_err(failed(&format!("replace {}", path.display())))?;
-            }
-            write_file(path, content).map_err(failed(&format!("write {}", path.display())))?;
-        }
-        if plan.container.is_some() {
-            self.container = Some(
-                container::enter(plan, self.dir, is_first, is_upgraded())
-                    .map_err(failed("create the container"))?,
-            );
-        }
-        if let Some(dir) = plan.test_templates.as_ref().filter(|_| is_first) {
-            let files: String = sdk::template_files(Path::new(dir))
-                .iter()
-                .map(|file| format!("{}\n", file.display()))
-                .collect();
-            fs::write(self.dir.join(TEMPLATES), files)?;
-        }
-        for task in plan.before_start.iter().filter(|_| is_first) {
-            // Only whole words are shown, because a truncated secret might not be masked.
-            let prefixes = (1..=task.words.len()).map(|count| task.words[..count].join(" "));
-            let shown = prefixes.reduce(|shown, longer| if longer.len() <= 60 { longer } else { shown });
-            self.wait_for(&format!("the set-up command `{}`", shown.unwrap_or_default()))?;
-            loop {
-                let mut child = self.spawn(task, None)?;
-                while self.container.is_some() && child.try_wait()?.is_none() {
-                    self.pause(real(POLL));
-                }
-                let status = child.wait()?;
-                match (status.success(), task.repeats) {
-                    (true, _) => break,
-                    (false, true) => self.pause(REPEAT_DELAY),
-                    (false, false) => return Ok(Some((task.name.clone(), status))),
-                }
-            }
-        }
-        if is_first && self.generation > Some(0) {
-            orders::sync(&plan.data).map_err(failed("sync the data directory"))?;
-        }
-        fs::write(self.dir.join(SET_UP), "").map(|()| None)
-    }
-
     fn command(&self, task: &Task, words: &[String]) -> io::Result<Command> {
         let mut command = task.command_of(words);
         command.current_dir(&self.plan.data);
@@ -590,30 +406,4 @@ impl Supervisor<'_> {
         }
         Ok((self.running.is_empty() && is_terminating()).then_some(None))
     }
-}
-
-/// Removes the symbolic links on the way from `dir` to `path`. Outside the container that made them, they lead to the host's files.
-fn remove_links(path: &Path, dir: &Path) -> io::Result<()> {
-    let below: Vec<&Path> = path
-        .ancestors()
-        .take_while(|it| it.starts_with(dir) && *it != dir)
-        .collect();
-    below
-        .into_iter()
-        .rev()
-        .filter(|it| it.is_symlink())
-        .try_for_each(fs::remove_file)
-}
-
-fn write_file(path: &Path, content: &str) -> io::Result<()> {
-    fs::create_dir_all(path.parent().unwrap_or(path))?;
-    // Servers refuse key files that others can read.
-    let mode = if content.starts_with("#!") { 0o700 } else { 0o600 };
-    OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(mode)
-        .open(path)?
-        .write_all(content.as_bytes())
 }
