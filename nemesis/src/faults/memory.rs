@@ -130,7 +130,7 @@ impl NoMemory {
     fn start_again(&self, arena: Arena<'_>) -> Result<(), FaultError> {
         for (node, pid) in &self.healed {
             match arena.nodes.state(*node)? {
-                NodeState::Died(death) if is_expected(arena, &death, *pid) => {
+                NodeState::Died(death) if must_restart(arena, &death, *pid) => {
                     arena.nodes.start(*node)?;
                 }
                 _ => {}
@@ -265,6 +265,6 @@ impl Fault for NoMemory {
 }
 
 /// Whether the fault that limited the process `pid` restarts the node. Behind a wrapper, another process has died.
-fn is_expected(arena: Arena<'_>, death: &Death, pid: u32) -> bool {
+fn must_restart(arena: Arena<'_>, death: &Death, pid: u32) -> bool {
     death.is_for_want_of_memory() || death.pid == pid && arena.nodes.is_excused(death)
 }

@@ -30,7 +30,7 @@ const REASON_PHRASES: [&str; 6] = [
 /// The reports of invalid memory accesses, by Go, the JVM and glibc. No injected error explains one.
 const DEFECT_PREFIXES: &str = "panic: runtime error|[signal SIGSEGV|SIGSEGV: |#  SIGSEGV|#  SIGILL|#  SIGFPE|malloc(): |\
     realloc(): |free(): |munmap_chunk(): |double free|corrupted size vs|corrupted double-linked|*** stack smashing";
-/// The exceptions of CPython that correspond to the runtime errors of Go. Its traceback also quotes the error that was
+/// The exceptions of Python that correspond to the runtime errors of Go. Its traceback also quotes the error that was
 /// being handled, so a defect in the handler of a disk error would otherwise count as naming that error.
 const PYTHON_DEFECTS: &str = "AttributeError|TypeError|NameError|UnboundLocalError|IndexError|KeyError";
 

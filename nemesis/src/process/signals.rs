@@ -44,7 +44,7 @@ impl NodeProcess {
 
     fn wait_for_kill(&mut self) -> Result<Killed, ProcessError> {
         let State::Up { child, leaving, .. } = &mut self.state else {
-            unreachable!("signal checks that it runs")
+            unreachable!("`signal` has checked that it is running")
         };
         let (pid, leaving) = (child.id(), *leaving);
         if !self

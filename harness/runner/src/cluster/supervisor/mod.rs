@@ -323,7 +323,7 @@ impl Supervisor<'_> {
         }
     }
 
-    /// Waits a moment. Returns how the node ends, if it does.
+    /// Waits for one polling interval. Returns the node's exit, if it must exit.
     fn poll(&mut self) -> io::Result<Option<Exited>> {
         self.pause(real(POLL));
         if let Some(generation) = self.generation

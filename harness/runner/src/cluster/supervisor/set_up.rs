@@ -92,7 +92,8 @@ fn failed(what: &str) -> impl FnOnce(io::Error) -> io::Error {
     move |error| io::Error::other(format!("cannot {what}: {error}"))
 }
 
-/// Removes the symbolic links on the way from `dir` to `path`. Outside the container that made them, they lead to the host's files.
+/// Removes the symbolic links between `dir` and `path`. Outside the container that created them, they resolve to the
+/// host's files.
 fn remove_links(path: &Path, dir: &Path) -> io::Result<()> {
     let below: Vec<&Path> = path
         .ancestors()

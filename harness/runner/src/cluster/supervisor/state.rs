@@ -11,14 +11,14 @@ use splitbrain_systems::{NodePlan, state_dir};
 
 use crate::cluster::exec;
 
-/// Files in a node's state directory: its plan, whether its set-up is done, and what it waits for (nothing, once it is ready).
+/// The node's plan, whether its set-up is done, and what it waits for (nothing, once it is ready).
 const PLAN: &str = "plan.json";
 pub(super) const SET_UP: &str = "set-up";
 pub(super) const PENDING: &str = "pending";
 /// These two are named after the conditions of `depends-on`.
 pub(super) const STARTED: &str = "started";
 pub(super) const COMPLETED: &str = "completed";
-/// Why the health check of a node that another waits for has failed for good.
+/// Why the health check of a node that another waits for has failed permanently.
 pub(super) const UNHEALTHY: &str = "unhealthy";
 const NOTES: &str = "notes";
 pub(super) const TEMPLATES: &str = "templates";
@@ -85,17 +85,17 @@ pub(crate) fn pending(node: NodeId) -> Option<String> {
     Some(pending.unwrap_or_else(|_| "its start".to_owned())).filter(|pending| !pending.is_empty())
 }
 
-/// Why a node will not become healthy, if that is so.
+/// Why a node will not become healthy, if its health check has failed permanently.
 pub(crate) fn unhealthy(node: NodeId) -> Option<String> {
     fs::read_to_string(state_dir(node).join(UNHEALTHY)).ok()
 }
 
-/// Whether all processes of a node have exited for good.
+/// Whether all processes of a node have exited, and will not be restarted.
 pub(crate) fn has_completed(node: NodeId) -> bool {
     state_dir(node).join(COMPLETED).exists()
 }
 
-/// How long ago that happened.
+/// How long ago a node completed.
 pub(in crate::cluster) fn completed_since(node: NodeId) -> Option<Duration> {
     let modified = fs::metadata(state_dir(node).join(COMPLETED))
         .ok()?
@@ -110,7 +110,7 @@ pub(crate) fn template_files(node: NodeId) -> Vec<PathBuf> {
     text.lines().map(PathBuf::from).collect()
 }
 
-/// Which processes of a node exited without counting as a crash, a sentence each.
+/// Which processes of a node exited without counting as a crash, with one sentence for each.
 pub(crate) fn notes(node: NodeId) -> Vec<String> {
     let text = fs::read_to_string(state_dir(node).join(NOTES)).unwrap_or_default();
     let mut lines: Vec<&str> = text.lines().collect();
