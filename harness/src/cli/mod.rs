@@ -385,9 +385,11 @@ fn run_command(args: RunArgs) -> Result<ExitCode> {
     if let Some(path) = &args.config {
         options = options.or(TestOptions::from_file(path)?);
     }
-    let stop_on_violation = options.stop_on_violation;
+    let has_default_stop = options.stop_on_violation.is_none();
     let mut test = config::configure(options)?;
-    test.stop_on_violation = stop_on_violation.unwrap_or_else(|| test.is_decided_by_a_violation());
+    if has_default_stop {
+        test.stop_when_decided();
+    }
     run::run(&test, args.json, args.junit.as_deref())
 }
 

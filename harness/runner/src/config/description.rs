@@ -70,7 +70,7 @@ impl Test {
             Some(every) => format!("switch nodes every {every}, and when a node rejects them"),
             None => "stay on one node".to_owned(),
         };
-        let time_limit = match self.stop_on_violation {
+        let time_limit = match self.stop_on_violation || self.stops_when_decided {
             true => format!("{}, or until a violation is detected", self.time_limit),
             false => self.time_limit.to_string(),
         };

@@ -181,8 +181,8 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
     if !test.speed.is_real() {
         add("speed", test.speed.to_string());
     }
-    if test.stop_on_violation {
-        add(STOP_ON_VIOLATION, "true".to_owned());
+    if test.stop_on_violation || test.is_decided_by_a_violation() && !test.stops_when_decided {
+        add(STOP_ON_VIOLATION, test.stop_on_violation.to_string());
     }
     let usual_op_timeout = test.system().and_then(super::usual_op_timeout);
     if test.op_timeout != OP_TIMEOUT_DEFAULT || usual_op_timeout.is_ok_and(|usual| usual != test.op_timeout) {

@@ -119,6 +119,7 @@ impl Request<'_> {
                 options.check_time_limit.unwrap_or(CHECK_TIME_LIMIT_DEFAULT),
             )?,
             stop_on_violation: options.stop_on_violation.unwrap_or_default(),
+            stops_when_decided: false,
             fault_time: options.fault_time,
             fault_gap: options.fault_gap,
             fault_weights: options.fault_weights,

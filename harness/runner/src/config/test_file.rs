@@ -127,6 +127,9 @@ pub struct Test {
     /// Whether the run ends once a claim is seen broken.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stop_on_violation: bool,
+    /// Whether it stops at a violation without that option. A crash then does not stop it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stops_when_decided: bool,
     /// How long each read mode may be checked.
     pub check_time_limit: Span,
     /// The kinds of fault.
@@ -493,6 +496,7 @@ impl Test {
         self.fault_variants.clear();
         self.failover_time = self.measured_failover_time.take().or(self.failover_time);
         (self.has_derived_time_limit, self.is_paced) = (false, false);
+        self.stops_when_decided = false;
     }
 }
 

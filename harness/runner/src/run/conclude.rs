@@ -96,6 +96,14 @@ impl<'a> Conclusion<'a> {
             assessment.errors.extend(broken.unconfirmed_by(&checked.claims));
             assessment.findings.extend(broken.undecided_by(&checked.claims));
         }
+        if test.stops_when_decided && after.broken.is_some() {
+            // Such a run does not show that another bug is fixed.
+            let advice = "pass --stop-on-violation=false to look for further bugs".to_owned();
+            let detail = "the run ended at its first violation";
+            assessment
+                .gaps
+                .push(Gap::new("stopped-early", detail, Some(advice)));
+        }
         let nemesis = read_nemesis(&directory.nemesis());
         Ok(Self {
             test,

@@ -40,7 +40,8 @@ impl Stage<'_> {
 
     /// Whether more load would show nothing. The conclusion reports the cause.
     fn is_over(&self, view: &View, load: &Load, nemesis: &Nemesis) -> Result<bool> {
-        let stops_at_crash = self.early.is_active() && Profile::of(self.system).stops_at_crash;
+        let stops_at_crash =
+            self.test.stop_on_violation && self.early.is_active() && Profile::of(self.system).stops_at_crash;
         Ok(self.has_diverged(view)
             || stops_at_crash && !self.log.state().crashed.is_empty()
             || nemesis.has_failed()

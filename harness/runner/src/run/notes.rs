@@ -110,6 +110,9 @@ pub(super) fn notes(
     notes.extend(after.notes.iter().chain(&after.suite.notes).cloned());
     let broken = after.broken.as_ref().zip(after.load_start_ns);
     notes.extend(broken.map(|(broken, start_ns)| broken.told(start_ns)));
+    if test.stops_when_decided && broken.is_some() {
+        notes.push("that is the default here; --stop-on-violation=false injects all faults".to_owned());
+    }
     let has_rule = test.read_modes.iter().any(|mode| mode.claim == OWN_RULE);
     let rule = test.ops().and_then(|ops| ops.model.rule()).filter(|_| has_rule);
     notes.extend(rule.map(|rule| {

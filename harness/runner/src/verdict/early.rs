@@ -25,7 +25,7 @@ use crate::check::claim_checker::{ClaimChecker, Context};
 use crate::check::claims::{context, groups};
 use crate::check::{JudgeOptions, RunHistory};
 use crate::config::test_file::Test;
-use crate::config::unpromised_by;
+use crate::config::{rerun, unpromised_by};
 use crate::failure::Result;
 use crate::history::Buffer;
 use crate::history::Pen;
@@ -75,7 +75,7 @@ impl Early {
     pub(crate) fn start(test: &Test, pen: Pen) -> Result<Self> {
         let (finder, found) = watch::channel(None);
         let mut early = Self { found, stop: None };
-        if !test.stop_on_violation {
+        if !test.stop_on_violation && !test.stops_when_decided {
             return Ok(early);
         }
         if unpromised_by(test)?.is_some() {
@@ -137,9 +137,14 @@ impl Early {
 }
 
 impl Test {
+    /// Applies the default of `run` for `--stop-on-violation`.
+    pub fn stop_when_decided(&mut self) {
+        self.stops_when_decided = self.is_decided_by_a_violation();
+        self.command = rerun::command(self, self.has_all_read_modes);
+    }
+
     /// Whether the first violation answers all that the test asks, so that `run` need not complete its default schedule.
-    #[must_use]
-    pub fn is_decided_by_a_violation(&self) -> bool {
+    pub(crate) fn is_decided_by_a_violation(&self) -> bool {
         let has_one_claim = matches!(&self.read_modes[..], [mode] if is_prefix_closed(self, &mode.claim))
             && self.availability.is_none()
             && self.spec().is_none_or(|file| !file.has_suite())
@@ -392,8 +397,16 @@ mod tests {
             ("--read-mode log --nemesis none", false),
         ] {
             let line = format!("splitbrain run {options}");
-            let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
-            assert_eq!(test.is_decided_by_a_violation(), expected, "{options}");
+            let mut test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+            // A campaign starts its runs with this command, and needs all of their faults.
+            assert_eq!(
+                test.command.contains("--stop-on-violation=false"),
+                expected,
+                "{options}"
+            );
+            test.stop_when_decided();
+            assert_eq!(test.stops_when_decided, expected, "{options}");
+            assert!(!test.command.contains("--stop-on-violation"), "{options}");
         }
     }
 }

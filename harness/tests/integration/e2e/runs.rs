@@ -229,8 +229,11 @@ fn stop_on_violation_ends_a_failing_run_early() {
 #[test]
 fn the_default_schedule_stops_at_a_violation() {
     let options = "--read-mode follower-local --consistency linearizable --nemesis partition --rate 200";
-    let (results, output) = Workspace::new().run(options, 1);
+    let workspace = Workspace::new();
+    let (results, output) = workspace.run(options, 1);
     assert!(has_note(&results, STOPPED), "{output}");
+    assert_contains(&output, &["--stop-on-violation=false"]);
+    assert_contains(&workspace.read("store/latest/results.json"), &["stopped-early"]);
 }
 
 #[test]

@@ -55,11 +55,11 @@ impl Reproducer {
 
     /// The test of a stored run. The run may name a copy of the system file, so the caller knows the `target` better.
     pub(super) fn of_run(directory: &Path, target: &Target) -> Result<Self> {
-        let test = Test::read(&RunFolder::open(directory)?.test_json())?;
+        let mut test = Test::read(&RunFolder::open(directory)?.test_json())?;
+        // Another known bug could end each replay early.
+        (test.stop_on_violation, test.stops_when_decided) = (false, false);
         let mut words = rerun::words(&test, test.has_all_read_modes);
         words.retain(|word| !LOCATIONS.iter().any(|it| word.starts_with(it)));
-        // Another known bug could end each replay early.
-        words.retain(|word| !word.starts_with("--stop-on-violation"));
         let schedule = || schedule_file::to_toml(&test.schedule, &[], test.first_node());
         Ok(Self {
             target: target.clone(),
