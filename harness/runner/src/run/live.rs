@@ -466,7 +466,9 @@ impl Stage<'_> {
             .unwrap_or(Duration::MAX);
         after.unserved = outage
             .map(|it| Unserved { recovery_time, ..it })
-            .filter(Unserved::has_loss);
+            .filter(Unserved::has_loss)
+            // The outage of a node that a fault could not restart is not the system's doing.
+            .filter(|_| after.kept_down.is_empty());
         if ending.needs_evidence(after) {
             let (recovery, unserved) = self.await_recovery(service, start_up).await.unzip();
             let both = unserved.flatten().into_iter().chain(after.unserved.take());
