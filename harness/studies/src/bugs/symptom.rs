@@ -228,10 +228,9 @@ impl Symptom {
         }
         let assessment = &results.assessment;
         let took_effect = |kind: &String| {
-            results
-                .faults
-                .iter()
-                .any(|it| it.kind == *kind && it.took_effect())
+            // The bug may need one variant of the type.
+            let mut faults = results.faults.iter().filter(|it| it.kind == *kind).peekable();
+            faults.peek().is_some() && faults.all(|it| it.took_effect())
         };
         let is_incidental = |gap: &Gap| gap.name == FAULTS_REACHED_SYSTEM && needs.iter().all(took_effect);
         let is_complete =
@@ -444,6 +443,7 @@ mod tests {
         let mut results = checked(&[]);
         results.faults = vec![
             fault("kill", None),
+            fault("memory", None),
             fault("memory", Some("nothing was allocated")),
         ];
         results
