@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
+use splitbrain_drivers::secrets::{Length, truncated};
 use splitbrain_reports::assertions::{Assertion, Status, Violation};
 use splitbrain_reports::assessment::{Finding, FindingKind};
 
@@ -18,6 +19,10 @@ const ASSERTIONS_MAX: usize = 20_000;
 const DOUBTS_MAX: usize = 5;
 const LINES_MAX: usize = 100;
 const NAME_CHARS_MAX: usize = 500;
+
+fn limited(name: &str) -> String {
+    truncated(name, Length::Chars(NAME_CHARS_MAX), "")
+}
 
 /// The results of a suite.
 #[derive(Clone, Debug, Default)]
@@ -75,7 +80,7 @@ impl Ledger {
             let holds = [FORBIDDEN_LOG, UNREACHABLE].contains(&kind);
             assertions.push(Assertion {
                 kind: kind.to_owned(),
-                name: format!("{id:.NAME_CHARS_MAX$}"),
+                name: limited(id),
                 status: if holds { Status::Passed } else { Status::Unreached },
                 ..Assertion::default()
             });
@@ -179,11 +184,12 @@ impl Ledger {
         }
         let assertion = self.entry(kind, id);
         if let Some(message) = body["message"].as_str().filter(|message| !message.is_empty()) {
-            assertion.name = format!("{message:.NAME_CHARS_MAX$}");
+            assertion.name = limited(message);
         }
         if let Some(file) = body["location"]["file"].as_str().filter(|file| !file.is_empty()) {
             assertion.location = format!(
-                "{file:.NAME_CHARS_MAX$}:{}",
+                "{}:{}",
+                limited(file),
                 body["location"]["begin_line"].as_u64().unwrap_or(0)
             );
         }
