@@ -124,10 +124,12 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
     let erased = secrets::erase(&folder);
     let (mut sections, interrupted) = examined?;
     erased.map_err(|error| host("removing secrets from the logs", &error))?;
-    sections
-        .iter_mut()
-        .flat_map(|(_, exchanges)| exchanges)
-        .for_each(prepare_output);
+    for exchange in sections.iter_mut().flat_map(|(_, exchanges)| exchanges) {
+        let (Ok(result) | Err(result)) = &mut exchange.result;
+        for text in exchange.transcript.iter_mut().chain([result]) {
+            *text = redact(text).into_owned();
+        }
+    }
     let is_healthy = sections
         .iter()
         .flat_map(|(_, exchanges)| exchanges)
@@ -167,19 +169,6 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         });
     }
     Ok(if is_healthy { Exit::Pass } else { Exit::Missing })
-}
-
-/// Masks the secrets of an exchange, and then splits its transcript into lines, because a secret may have several.
-fn prepare_output(exchange: &mut Exchange) {
-    let (Ok(result) | Err(result)) = &mut exchange.result;
-    for text in exchange.transcript.iter_mut().chain([result]) {
-        *text = redact(text).into_owned();
-    }
-    let lines = exchange.transcript.iter().flat_map(|text| text.lines());
-    exchange.transcript = lines
-        .filter(|line| !line.trim().is_empty())
-        .map(str::to_owned)
-        .collect();
 }
 
 fn render(sections: &[Section], width: usize) -> String {

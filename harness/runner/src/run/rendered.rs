@@ -1,5 +1,6 @@
 //! The commands and files that the templates of a system file produce, for `doctor`.
 
+use splitbrain_drivers::secrets::redact;
 use splitbrain_systems::{NodePlan, Task};
 
 use super::preflight::Exchange;
@@ -29,7 +30,7 @@ pub(super) fn describe(plans: &[NodePlan], source: &str) -> Vec<Exchange> {
                     .unwrap_or(path)
                     .display()
                     .to_string(),
-                content.clone(),
+                redact(content).into_owned(),
             )
         });
         let set_up = plan
@@ -40,16 +41,17 @@ pub(super) fn describe(plans: &[NodePlan], source: &str) -> Vec<Exchange> {
             .processes
             .iter()
             .map(|task| ("process", task.name.clone(), command(task)));
-        exchanges.extend(
-            files
-                .chain(set_up)
-                .chain(processes)
-                .map(|(kind, name, text)| Exchange {
-                    what: format!("{} {kind}", plan.name),
-                    result: Ok(name + &capitalized_boolean(&text, source).unwrap_or_default()),
-                    transcript: vec![text],
-                }),
-        );
+        exchanges.extend(files.chain(set_up).chain(processes).map(|(kind, name, text)| {
+            Exchange {
+                what: format!("{} {kind}", plan.name),
+                result: Ok(name + &capitalized_boolean(&text, source).unwrap_or_default()),
+                transcript: text
+                    .lines()
+                    .filter(|line| !line.trim().is_empty())
+                    .map(str::to_owned)
+                    .collect(),
+            }
+        }));
     }
     exchanges
 }
