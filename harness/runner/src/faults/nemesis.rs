@@ -118,6 +118,10 @@ impl Observer for Observed<'_> {
         states.max().unwrap_or(Serving::All)
     }
 
+    fn is_intermittent(&self) -> bool {
+        self.context.load.service.is_intermittent()
+    }
+
     fn lagging_reads(&self) -> u64 {
         self.context.load.generator().lagging_reads()
     }

@@ -23,6 +23,8 @@ use crate::workload::ops::EVENTUAL;
 const AFTER_TAKEOVER: Duration = Duration::from_secs(1);
 /// How long a cluster that recovered late serves before the next fault.
 const AFTER_RECOVERY: Duration = Duration::from_millis(500);
+/// How long intermittent refusals are observed. Clients need a few retries to find a key that a node no longer serves.
+const INTERMITTENT_WAIT: Duration = Duration::from_secs(4);
 /// What an episode may need beyond its first fault, and the fault-free end of the load.
 const RESERVE: Duration = Duration::from_secs(6);
 
@@ -43,6 +45,8 @@ pub(super) trait Observer {
     fn succession(&self, held: Held<'_>) -> Succession;
     /// The state of the operations that were pending at `cutoff_ns`.
     fn serving(&self, cutoff_ns: u64) -> Serving;
+    /// See [`Service::is_intermittent`](crate::load::service::Service::is_intermittent).
+    fn is_intermittent(&self) -> bool;
     /// See [`OpGenerator::lagging_reads`](crate::workload::OpGenerator::lagging_reads).
     fn lagging_reads(&self) -> u64;
 }
@@ -231,7 +235,9 @@ impl Pacer {
         }
         if reads > 0 && waited >= wait && self.lag.1 >= wait / 2 {
             self.test.omission = Some(Omission::Diverged);
-        } else if waited >= self.recovery_time() && serving(waited, cluster) == Serving::Refused {
+        } else if waited >= observation(cluster) + self.recovery_time()
+            && serving(waited, cluster) == Serving::Refused
+        {
             self.test.omission = Some(Omission::Unserved);
         }
         self.test.omission.is_some()
@@ -289,9 +295,20 @@ impl Pacer {
     }
 }
 
-/// The state of the operations that were pending when a step became due, `waited` ago.
+/// The state of the operations that were pending when a step became due, `waited` ago, or during the observation.
 pub(super) fn serving(waited: Duration, cluster: &impl Observer) -> Serving {
-    cluster.serving(cluster.now_ns().saturating_sub(waited.as_nanos() as u64))
+    match waited.checked_sub(observation(cluster)) {
+        Some(age) => cluster.serving(cluster.now_ns().saturating_sub(age.as_nanos() as u64)),
+        None => Serving::Refused,
+    }
+}
+
+/// How long after a step became due new refusals still postpone it.
+fn observation(cluster: &impl Observer) -> Duration {
+    match cluster.is_intermittent() {
+        true => INTERMITTENT_WAIT,
+        false => Duration::ZERO,
+    }
 }
 
 #[cfg(test)]

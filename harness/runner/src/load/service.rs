@@ -347,6 +347,11 @@ impl Service {
         nodes[node][index].1.keys.next_retry(&keys, now_ns)
     }
 
+    /// Whether a node has alternated between serving and refusing an operation since the last fault.
+    pub(crate) fn is_intermittent(&self) -> bool {
+        self.nodes().iter().flatten().any(|it| it.1.keys.is_intermittent)
+    }
+
     /// What has been pending since `cutoff_ns` or earlier, given whether each node is a leader now.
     pub(crate) fn pending(&self, roles: &[Option<bool>], cutoff_ns: u64) -> Vec<Pending> {
         let (nodes, mut pending) = (self.nodes(), Vec::new());

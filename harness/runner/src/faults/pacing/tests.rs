@@ -30,6 +30,10 @@ impl Observer for Mock {
         }
     }
 
+    fn is_intermittent(&self) -> bool {
+        false
+    }
+
     /// Its replicas diverge for good if it never fails over, but serves at once.
     fn lagging_reads(&self) -> u64 {
         let has_diverged =
@@ -179,4 +183,43 @@ fn waits_replace_later_faults_under_a_time_limit() {
     assert_eq!(adapted.time_limit, Span::seconds(120));
     assert!(2 * adapted.schedule.events.len() < planned.schedule.events.len());
     assert_eq!(adapted.schedule.kinds(), planned.nemesis);
+}
+
+/// A node that alternates between serving and refusing. The clients find a key that it has lost at this time, if ever.
+struct Intermittent {
+    now_ms: u64,
+    found_ms: Option<u64>,
+}
+
+impl Observer for Intermittent {
+    fn now_ns(&self) -> u64 {
+        self.now_ms * MS
+    }
+
+    fn succession(&self, _: Held<'_>) -> Succession {
+        Succession::Missed
+    }
+
+    fn serving(&self, cutoff_ns: u64) -> Serving {
+        match self.found_ms.is_some_and(|ms| ms * MS <= cutoff_ns) {
+            true => Serving::Refused,
+            false => Serving::All,
+        }
+    }
+
+    fn is_intermittent(&self) -> bool {
+        true
+    }
+
+    fn lagging_reads(&self) -> u64 {
+        0
+    }
+}
+
+#[test]
+fn intermittent_refusals_postpone_a_step_until_a_lost_key_can_be_found() {
+    let state = |now_ms, found_ms| serving(Duration::from_millis(now_ms), &Intermittent { now_ms, found_ms });
+    assert_eq!(state(1_000, None), Serving::Refused);
+    assert_eq!(state(4_000, None), Serving::All);
+    assert_eq!(state(60_000, Some(3_000)), Serving::Refused);
 }

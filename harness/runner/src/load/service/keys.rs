@@ -33,6 +33,11 @@ pub(super) struct Keys {
     new_refusals: u32,
     retried_ns: u64,
     retries: usize,
+    /// When the first request since the last fault that it refused was invoked, and the first later one that it served.
+    first_refusal_ns: Option<u64>,
+    resumed_ns: Option<u64>,
+    /// Whether it has refused another one after that. A failover does not explain that, but the loss of some keys does.
+    pub(super) is_intermittent: bool,
     /// Whether it rejected some keys before the first fault, as a node does that has only its own shard.
     pub(super) is_shard: bool,
 }
@@ -43,6 +48,9 @@ impl Keys {
             self.served.clear();
         }
         self.served.insert(key, invoked_ns);
+        if self.first_refusal_ns.is_some_and(|ns| ns < invoked_ns) {
+            self.resumed_ns.get_or_insert(invoked_ns);
+        }
         if self.refused.iter().any(|it| it.key == key) {
             self.retried_ns = 0;
         }
@@ -50,6 +58,10 @@ impl Keys {
     }
 
     pub(super) fn refused(&mut self, key: u64, failure: &Failure, precedes_faults: bool) {
+        if !(precedes_faults || self.is_shard || failure.cause == Cause::Conflict) {
+            self.first_refusal_ns.get_or_insert(failure.invoked_ns);
+            self.is_intermittent |= self.resumed_ns.is_some_and(|ns| ns < failure.invoked_ns);
+        }
         if let Some(refused) = self.refused.iter_mut().find(|it| it.key == key) {
             (refused.failures, refused.last_failure) = (refused.failures + 1, failure.clone());
         } else if !self.served.contains_key(&key) {
@@ -67,6 +79,7 @@ impl Keys {
 
     pub(super) fn forget_refusals(&mut self) {
         self.refused.clear();
+        (self.first_refusal_ns, self.resumed_ns, self.is_intermittent) = (None, None, false);
     }
 
     pub(super) fn refusals(&self) -> impl Iterator<Item = &Refused> {
@@ -102,6 +115,24 @@ impl Keys {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_refusals_on_both_sides_of_a_success_are_intermittent() {
+        let at = |invoked_ns| Failure {
+            invoked_ns,
+            ..Failure::default()
+        };
+        let mut keys = Keys::default();
+        keys.refused(1, &at(10), false);
+        keys.served(2, 30);
+        // A timeout completes after requests that were invoked later.
+        keys.refused(3, &at(20), false);
+        assert!(!keys.is_intermittent);
+        keys.refused(4, &at(40), false);
+        assert!(keys.is_intermittent);
+        keys.forget_refusals();
+        assert!(!keys.is_intermittent);
+    }
 
     #[test]
     fn refusals_of_new_keys_cause_a_retry_of_a_served_one() {
