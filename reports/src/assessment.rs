@@ -69,6 +69,9 @@ pub struct Finding {
     /// The operation that failed, such as `cas`, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<String>,
+    /// The register, if the node still served that operation for others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<u64>,
     /// The time on the history's clock, if it is known.
     pub time_ns: Option<u64>,
     /// For a loss of service, when the node last served that operation.
@@ -237,6 +240,7 @@ impl Finding {
             summary: summary.into(),
             node: None,
             operation: None,
+            key: None,
             time_ns: None,
             last_served_ns: None,
             evidence: Vec::new(),

@@ -148,7 +148,7 @@ impl Unserved {
                     Some(first.since_ns),
                 );
                 (finding.operation, finding.evidence) = (Some(first.operation.name.to_owned()), others);
-                finding.last_served_ns = first.last_served_ns;
+                (finding.key, finding.last_served_ns) = (first.key, first.last_served_ns);
                 finding.message = Some(message(test, &first.last_failure.error));
                 if let Some(caveat) = self.overload.as_ref().err().or(self.caveat.as_ref()) {
                     finding.mark_unconfirmed(caveat);

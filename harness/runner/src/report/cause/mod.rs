@@ -91,7 +91,7 @@ fn first_anomaly(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<Entry
         .confirmed()
         .filter(has_no_other_record)
         .filter_map(|it| {
-            let text = match (it.kind, &it.operation) {
+            let text = match (it.kind, request(it)) {
                 (FindingKind::Liveness, Some(operation)) => format!("✗ served no {operation} from here on"),
                 _ => format!("✗ {}", it.summary),
             };
@@ -226,13 +226,22 @@ pub(super) fn explain(
     (cause, rows)
 }
 
+/// The request that a node no longer served.
+fn request(finding: &Finding) -> Option<String> {
+    let operation = finding.operation.clone()?;
+    Some(match finding.key {
+        Some(key) => format!("{operation} of key {key}"),
+        None => operation,
+    })
+}
+
 /// The last success of a node whose loss of service is the anomaly. Any fault since then may be the cause.
 fn last_served(results: &RunResults, anomaly_ns: Option<u64>) -> Option<Entry> {
     let finding = results
         .assessment
         .confirmed()
         .find(|it| it.time_ns == anomaly_ns)?;
-    let text = format!("served its last {}", finding.operation.as_ref()?);
+    let text = format!("served its last {}", request(finding)?);
     let time_ns = finding.last_served_ns.filter(|at| Some(*at) < anomaly_ns)?;
     Some(Entry::new(
         time_ns,
