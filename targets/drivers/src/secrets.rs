@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::{PoisonError, RwLock};
 
+use percent_encoding::percent_encode_byte;
+
 /// What replaces a secret in a message.
 pub const MASK: &str = "[secret]";
 
@@ -36,7 +38,7 @@ pub(crate) fn add(secret: &str) {
         .replace(r#"\""#, "\"");
     add_form(&bytes);
     add_form(&bytes.replace(r"\'", "'"));
-    for form in json_forms(secret) {
+    for form in json_forms(secret).into_iter().chain(url_forms(secret)) {
         add_form(&form);
     }
     add_form(secret);
@@ -56,6 +58,21 @@ fn json_forms(secret: &str) -> [String; 7] {
     let dotnet = json_escaped(secret, |c| !c.is_ascii() || "&<>+'\"`".contains(c), true);
     let (php, php_unicode) = (python.replace('/', r"\/"), minimal.replace('/', r"\/"));
     [minimal, python, go, gson, dotnet, php, php_unicode]
+}
+
+/// The results of common percent-encoders. They differ in the characters that they keep, and in how they write a space.
+fn url_forms(secret: &str) -> impl Iterator<Item = String> {
+    // RFC 3986, Python's `quote`, JavaScript's `encodeURIComponent`, and HTML forms as in Java.
+    ["-._~", "-._~/", "-._~!*'()", "-._*"]
+        .into_iter()
+        .flat_map(|kept| {
+            let encode = |byte: u8| match byte.is_ascii_alphanumeric() || kept.as_bytes().contains(&byte) {
+                true => char::from(byte).to_string(),
+                false => percent_encode_byte(byte).to_owned(),
+            };
+            let encoded = String::from_iter(secret.bytes().map(encode));
+            [encoded.replace("%20", "+"), encoded]
+        })
 }
 
 /// Escapes what JSON requires, and writes the characters that `is_numeric` selects as `\uXXXX`.
@@ -178,6 +195,14 @@ mod tests {
         let (head, tail) = (&secret[..20], &secret[10..]);
         assert_eq!(redact(&format!("{tail} and {head}…")), "[secret] and [secret]…");
         assert_eq!(redact("0123456789 is too common"), "0123456789 is too common");
+    }
+
+    #[test]
+    fn a_secret_is_masked_in_a_url() {
+        add("p@ w/r*d");
+        for form in ["p%40%20w/r%2Ad", "p%40+w%2Fr%2Ad", "p%40%20w%2Fr*d"] {
+            assert_eq!(redact(&format!("http://me:{form}@n1")), "http://me:[secret]@n1");
+        }
     }
 
     #[test]
