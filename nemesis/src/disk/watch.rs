@@ -40,7 +40,8 @@ impl Watched {
 
 impl Disk {
     /// Reports the operations on it as those of `node` from now on.
-    pub(crate) fn report_to(&self, events: &Events, node: Node) {
+    #[doc(hidden)]
+    pub fn report_to(&self, events: &Events, node: Node) {
         self.state().events = Some((events.clone(), node));
     }
 

@@ -198,6 +198,13 @@ impl Context {
         }
         if self.test.sights || self.test.spec().is_some() {
             events.record_files();
+            // The conductor starts only with the first fault, which may stop the node for good.
+            for node in arena.nodes.nodes() {
+                arena
+                    .nodes
+                    .disk(node)
+                    .inspect(|disk| disk.report_to(events, node));
+            }
         }
         let mut schedule = self.test.schedule.clone();
         self.cluster.processes().note_servers();
