@@ -181,8 +181,8 @@ impl Set {
                 let (element, adder) = (value(&add.argument), deed(&add));
                 let others = match shown {
                     0 => "no final read has it".to_owned(),
-                    1 => "another has it".to_owned(),
-                    shown => format!("{shown} others have it"),
+                    1 => "another read has it".to_owned(),
+                    shown => format!("{shown} other reads have it"),
                 };
                 format!(
                     "process {who}'s {which} read lacks {element}, though {adder} had returned before it began; {others}"
