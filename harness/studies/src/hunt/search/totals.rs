@@ -52,12 +52,12 @@ impl Search<'_> {
     pub(in crate::hunt) fn unchecked_followers(&self) -> Option<String> {
         let properties = self.field.system.properties();
         let cause = match properties.driver.routes_requests() {
-            true => "The driver routes its requests, so",
+            true => "The driver routes its requests.",
             false if self.field.system.is_bundled() => return None,
-            false => "If only the leader acknowledges updates,",
+            false => "Followers may acknowledge no updates.",
         };
         (properties.has_leader && self.field.sizes[0] > 1).then(|| {
-            format!("{cause} a follower that was out of service only between two episodes was not detected.")
+            format!("{cause} A hunt can therefore miss a follower that stops serving until a later fault restarts it.")
         })
     }
 
