@@ -10,6 +10,8 @@ const SERVED_MAX: usize = 8_192;
 const REFUSED_MAX: usize = 4;
 /// After so many refusals of new keys, a key that the node has served is requested again.
 const NEW_REFUSALS_MIN: u32 = 3;
+/// Once refusals are intermittent, so many served keys are requested again without a pause.
+const SURVEYED_MAX: u32 = 16;
 /// The interval between the retries of a refused key, which leaves most requests to the workload.
 const RETRY_NS: u64 = 500_000_000;
 
@@ -38,6 +40,7 @@ pub(super) struct Keys {
     resumed_ns: Option<u64>,
     /// Whether it has refused another one after that. A failover does not explain that, but the loss of some keys does.
     pub(super) is_intermittent: bool,
+    surveyed: u32,
     /// Whether it rejected some keys before the first fault, as a node does that has only its own shard.
     pub(super) is_shard: bool,
 }
@@ -80,6 +83,7 @@ impl Keys {
     pub(super) fn forget_refusals(&mut self) {
         self.refused.clear();
         (self.first_refusal_ns, self.resumed_ns, self.is_intermittent) = (None, None, false);
+        self.surveyed = 0;
     }
 
     pub(super) fn refusals(&self) -> impl Iterator<Item = &Refused> {
@@ -91,17 +95,22 @@ impl Keys {
     }
 
     pub(super) fn is_retry_due(&self, now_ns: u64) -> bool {
-        now_ns >= self.retried_ns + RETRY_NS
+        now_ns >= self.retried_ns + RETRY_NS || self.is_surveying()
+    }
+
+    fn is_surveying(&self) -> bool {
+        self.is_intermittent && self.refused.is_empty() && self.surveyed < SURVEYED_MAX
     }
 
     /// The key to request now, if any, because the workload may never do so again: each of the `refused` ones in turn, or else
     /// the least recently served one if new keys are refused.
     pub(super) fn next_retry(&mut self, refused: &[u64], now_ns: u64) -> Option<u64> {
         (self.retried_ns, self.retries) = (now_ns, self.retries + 1);
-        if !refused.is_empty() {
+        if self.is_surveying() {
+            self.surveyed += 1;
+        } else if !refused.is_empty() {
             return Some(refused[self.retries % refused.len()]);
-        }
-        if self.is_shard || self.new_refusals < NEW_REFUSALS_MIN {
+        } else if self.is_shard || self.new_refusals < NEW_REFUSALS_MIN {
             return None;
         }
         self.new_refusals = 0;
@@ -130,6 +139,11 @@ mod tests {
         assert!(!keys.is_intermittent);
         keys.refused(4, &at(40), false);
         assert!(keys.is_intermittent);
+        for _ in 0..SURVEYED_MAX {
+            assert!(keys.is_retry_due(50));
+            assert_eq!(keys.next_retry(&[], 50), Some(2));
+        }
+        assert!(!keys.is_retry_due(50));
         keys.forget_refusals();
         assert!(!keys.is_intermittent);
     }
