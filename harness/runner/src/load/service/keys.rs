@@ -8,10 +8,6 @@ use super::{Cause, Failure};
 const SERVED_MAX: usize = 8_192;
 /// So many refused keys are followed at once.
 const REFUSED_MAX: usize = 4;
-/// After so many refusals of new keys, a key that the node has served is requested again.
-const NEW_REFUSALS_MIN: u32 = 3;
-/// Once refusals are intermittent, so many served keys are requested again without a pause.
-const SURVEYED_MAX: u32 = 16;
 /// The interval between the retries of a refused key, which leaves most requests to the workload.
 const RETRY_NS: u64 = 500_000_000;
 
@@ -31,8 +27,8 @@ pub(super) struct Keys {
     served: HashMap<u64, u64>,
     /// The oldest first.
     refused: Vec<Refused>,
-    /// The refusals of keys that it has never served, since the last retry.
-    new_refusals: u32,
+    /// Whether it has refused a new key since the last retry. Only a key that it has served can show a loss.
+    is_suspect: bool,
     retried_ns: u64,
     retries: usize,
     /// When the first request since the last fault that it refused was invoked, and the first later one that it served.
@@ -40,7 +36,6 @@ pub(super) struct Keys {
     resumed_ns: Option<u64>,
     /// Whether it has refused another one after that. A failover does not explain that, but the loss of some keys does.
     pub(super) is_intermittent: bool,
-    surveyed: u32,
     /// Whether it rejected some keys before the first fault, as a node does that has only its own shard.
     pub(super) is_shard: bool,
 }
@@ -50,7 +45,8 @@ impl Keys {
         if self.served.len() == SERVED_MAX {
             self.served.clear();
         }
-        self.served.insert(key, invoked_ns);
+        let last_ns = self.served.entry(key).or_default();
+        *last_ns = invoked_ns.max(*last_ns);
         if self.first_refusal_ns.is_some_and(|ns| ns < invoked_ns) {
             self.resumed_ns.get_or_insert(invoked_ns);
         }
@@ -61,6 +57,10 @@ impl Keys {
     }
 
     pub(super) fn refused(&mut self, key: u64, failure: &Failure, precedes_faults: bool) {
+        // A timeout completes after requests that were invoked later.
+        if self.last_served_ns(key) > Some(failure.invoked_ns) {
+            return;
+        }
         if !(precedes_faults || self.is_shard || failure.cause == Cause::Conflict) {
             self.first_refusal_ns.get_or_insert(failure.invoked_ns);
             self.is_intermittent |= self.resumed_ns.is_some_and(|ns| ns < failure.invoked_ns);
@@ -69,7 +69,7 @@ impl Keys {
             (refused.failures, refused.last_failure) = (refused.failures + 1, failure.clone());
         } else if !self.served.contains_key(&key) {
             self.is_shard |= precedes_faults && failure.cause == Cause::Rejection;
-            self.new_refusals = self.new_refusals.saturating_add(u32::from(!precedes_faults));
+            self.is_suspect = self.is_intermittent;
         } else if self.refused.len() < REFUSED_MAX {
             self.refused.push(Refused {
                 key,
@@ -83,7 +83,7 @@ impl Keys {
     pub(super) fn forget_refusals(&mut self) {
         self.refused.clear();
         (self.first_refusal_ns, self.resumed_ns, self.is_intermittent) = (None, None, false);
-        self.surveyed = 0;
+        self.is_suspect = false;
     }
 
     pub(super) fn refusals(&self) -> impl Iterator<Item = &Refused> {
@@ -99,25 +99,19 @@ impl Keys {
     }
 
     fn is_surveying(&self) -> bool {
-        self.is_intermittent && self.refused.is_empty() && self.surveyed < SURVEYED_MAX
+        self.is_suspect && self.refused.is_empty()
     }
 
-    /// The key to request now, if any, because the workload may never do so again: each of the `refused` ones in turn, or else
-    /// the least recently served one if new keys are refused.
+    /// The key to request now, if any, because the workload may never do so again: the least recently served one if a new key
+    /// was refused, or else each of the `refused` ones in turn.
     pub(super) fn next_retry(&mut self, refused: &[u64], now_ns: u64) -> Option<u64> {
-        (self.retried_ns, self.retries) = (now_ns, self.retries + 1);
-        if self.is_surveying() {
-            self.surveyed += 1;
-        } else if !refused.is_empty() {
-            return Some(refused[self.retries % refused.len()]);
-        } else if self.is_shard || self.new_refusals < NEW_REFUSALS_MIN {
-            return None;
+        let is_surveying = self.is_surveying();
+        (self.retried_ns, self.retries, self.is_suspect) = (now_ns, self.retries + 1, false);
+        if is_surveying {
+            let oldest = self.served.iter().min_by_key(|(key, ns)| (**ns, **key));
+            return oldest.map(|(key, _)| *key);
         }
-        self.new_refusals = 0;
-        self.served
-            .iter()
-            .min_by_key(|(key, ns)| (**ns, **key))
-            .map(|(key, _)| *key)
+        self.retries.checked_rem(refused.len()).map(|at| refused[at])
     }
 }
 
@@ -125,42 +119,36 @@ impl Keys {
 mod tests {
     use super::*;
 
-    #[test]
-    fn only_refusals_on_both_sides_of_a_success_are_intermittent() {
-        let at = |invoked_ns| Failure {
+    fn at(invoked_ns: u64) -> Failure {
+        Failure {
             invoked_ns,
             ..Failure::default()
-        };
+        }
+    }
+
+    #[test]
+    fn only_refusals_on_both_sides_of_a_success_cause_a_retry_of_a_served_key() {
         let mut keys = Keys::default();
         keys.refused(1, &at(10), false);
         keys.served(2, 30);
-        // A timeout completes after requests that were invoked later.
         keys.refused(3, &at(20), false);
-        assert!(!keys.is_intermittent);
+        assert!(!keys.is_intermittent && !keys.is_retry_due(50));
         keys.refused(4, &at(40), false);
-        assert!(keys.is_intermittent);
-        for _ in 0..SURVEYED_MAX {
-            assert!(keys.is_retry_due(50));
-            assert_eq!(keys.next_retry(&[], 50), Some(2));
-        }
+        assert!(keys.is_intermittent && keys.is_retry_due(50));
+        assert_eq!(keys.next_retry(&[], 50), Some(2));
         assert!(!keys.is_retry_due(50));
         keys.forget_refusals();
         assert!(!keys.is_intermittent);
     }
 
     #[test]
-    fn refusals_of_new_keys_cause_a_retry_of_a_served_one() {
+    fn a_timeout_does_not_count_if_a_later_request_was_served() {
         let mut keys = Keys::default();
-        keys.served(7, 1);
-        keys.served(3, 2);
-        for key in 10..13 {
-            assert_eq!(keys.next_retry(&[], RETRY_NS), None);
-            keys.refused(key, &Failure::default(), false);
-        }
-        assert_eq!(
-            (keys.refusals().count(), keys.next_retry(&[], RETRY_NS)),
-            (0, Some(7))
-        );
-        assert!(!keys.is_retry_due(RETRY_NS + 1) && keys.is_retry_due(2 * RETRY_NS));
+        keys.served(7, 30);
+        keys.served(7, 10);
+        keys.refused(7, &at(20), false);
+        assert_eq!(keys.refusals().count(), 0);
+        keys.refused(7, &at(40), false);
+        assert_eq!(keys.refusals().count(), 1);
     }
 }
