@@ -1,5 +1,7 @@
 //! The end of a run: waiting for the cluster to recover, and the final reads.
 
+use std::fs::{self, File};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +27,14 @@ use crate::workload::Layout;
 
 /// How long the final reads of a fast system may take.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(4);
+
+/// Creates or removes the file that shows since when a cluster is recovering. It is only a hint for a hunt, so errors are ignored.
+fn mark(file: &Path, is_recovering: bool) {
+    let _ = match is_recovering {
+        true => File::create_new(file).map(drop),
+        false => fs::remove_file(file),
+    };
+}
 
 impl Stage<'_> {
     pub(super) fn recovery_limits(&self, start_up: Duration) -> Limits {
@@ -56,6 +66,7 @@ impl Stage<'_> {
         // The few operations of a slow Maelstrom run may all be of one kind.
         let may_go_on = !self.test.schedule.events.is_empty() || self.test.maelstrom().is_some();
         let ok_ops_min = self.test.ok_ops_min();
+        let (marker, began_ns) = (&self.recovering, self.pen.clock().now_ns());
         let recovered = async {
             let recovery = recover(view, members, &cluster, system, limits);
             let mut recovery =
@@ -68,6 +79,11 @@ impl Stage<'_> {
                 let pending = || cluster.set_up().map_or_else(Vec::new, |_| cluster.pending());
                 let awaits_process = || !pending().is_empty() && Instant::now() < deadline;
                 while may_go_on && (awaits_service() || awaits_process()) {
+                    // A cluster that serves has recovered, even if contention makes every compare-and-set fail.
+                    mark(
+                        marker,
+                        awaits_process() || !service_wait.is_served_since(began_ns),
+                    );
                     time::sleep(TICK).await;
                 }
                 while !cluster.restarting().is_empty() && Instant::now() < deadline + STABLE_AFTER {
@@ -77,6 +93,7 @@ impl Stage<'_> {
                 let doubt = |(node, what)| format!("{node} still waited for {what}");
                 recovery.doubts.extend(pending().into_iter().map(doubt));
             }
+            mark(marker, true);
             // The status of a node often does not show whether it serves.
             match limits.recovery_time {
                 Some(time) => {
@@ -89,8 +106,7 @@ impl Stage<'_> {
         let (mut interrupted, mut checks) = (self.interrupted.clone(), ticks());
         let silence = time::sleep(SILENT_WAIT);
         tokio::pin!(recovered, silence);
-        // The file is only a hint for a hunt, which then starts no other runs.
-        let _ = std::fs::write(&self.recovering, "");
+        mark(marker, true);
         let recovery = loop {
             tokio::select! {
                 recovery = &mut recovered => break Some(recovery),
@@ -99,7 +115,7 @@ impl Stage<'_> {
                 () = &mut silence, if !silence.is_elapsed() => self.progress.phase("waiting for the cluster to recover"),
             }
         };
-        let _ = std::fs::remove_file(&self.recovering);
+        mark(marker, false);
         recovery
     }
 

@@ -107,6 +107,12 @@ impl ServiceWait<'_> {
         }
     }
 
+    /// Whether everything that was pending at `cutoff_ns` has been served again.
+    pub(super) fn is_served_since(&self, cutoff_ns: u64) -> bool {
+        let (_, pending) = self.load.unserved(self.cluster, self.view, cutoff_ns);
+        pending.iter().all(|it| it.has_moved)
+    }
+
     fn measure_overload(&self) -> Result<Overload, String> {
         match self.cluster.kind.is_sandboxed {
             true => Overload::begin(self.cluster.directory()).map_err(unmeasured),
