@@ -110,10 +110,13 @@ fn run_nights(recipe: &str) {
     shell(&Workspace::new(), &script);
 }
 
-#[test]
-#[ignore = "needs Python and kubernetes-validate; run make test-systems"]
-fn the_github_recipe_tracks_a_bug_across_nights() {
-    run_nights("github");
+/// Its campaign has a short hunt, which rightly ends as `unknown` if other clusters starve it.
+mod exclusive {
+    #[test]
+    #[ignore = "needs Python and kubernetes-validate; run make test-systems"]
+    fn the_github_recipe_tracks_a_bug_across_nights() {
+        super::run_nights("github");
+    }
 }
 
 #[test]
