@@ -282,6 +282,9 @@ impl Client {
                 load.nodes.len(),
             ),
         };
+        if response.outcome == Outcome::Info {
+            generator.note_indeterminate(op);
+        }
         let goes_on = generator.goes_on(self.thread);
         drop(generator);
         response.answer.version = self.session.note_version(response.answer.version);

@@ -202,6 +202,9 @@ pub trait OpGenerator: Send {
     /// If the response is malformed. The message describes the expected one.
     fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String>;
 
+    /// Records that an operation may or may not have taken effect.
+    fn note_indeterminate(&mut self, _op: &Op) {}
+
     /// Records the result of a [register operation](Op::register). It is called instead of
     /// [`complete`](Self::complete).
     fn observe(&mut self, _completion: &Completion) {}
@@ -264,7 +267,8 @@ pub trait OpGenerator: Send {
     fn await_convergence(&mut self) {}
 
     /// How many reads since [`await_convergence`](Self::await_convergence) lacked one of those updates, or 0 if no
-    /// thread's latest read did. It only paces the faults, and affects no verdict.
+    /// thread's latest read did. For a queue, they are the final dequeues that found it empty too early. It only decides
+    /// how long a run waits.
     fn lagging_reads(&self) -> u64 {
         0
     }

@@ -1,9 +1,12 @@
 //! Queues: every enqueued element is dequeued exactly once.
 
+use std::collections::HashMap;
+
 use serde_json::{Map, Value};
 use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
 
+use super::lag::Lag;
 use super::{Effect, Op, OpGenerator, Operations, expect, field, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
@@ -14,6 +17,10 @@ pub const QUEUE: Operations = Operations {
             random: Random::new(seed, "workload"),
             mix: mix.clone(),
             next: 0,
+            undelivered: HashMap::new(),
+            indeterminate_dequeues: 0,
+            is_draining: false,
+            lag: Lag::default(),
         })
     },
     model: Model::BuiltIn(BuiltIn::Queue),
@@ -42,6 +49,19 @@ struct Queue {
     random: Random,
     mix: Mix,
     next: i64,
+    /// The elements that no dequeue has returned, and whether each was acknowledged.
+    undelivered: HashMap<i64, bool>,
+    /// Each may have removed one of those.
+    indeterminate_dequeues: usize,
+    is_draining: bool,
+    lag: Lag,
+}
+
+impl Queue {
+    fn lacks_elements(&self) -> bool {
+        let acknowledged = self.undelivered.values().filter(|it| **it);
+        acknowledged.count() > self.indeterminate_dequeues
+    }
 }
 
 fn dequeue() -> Op {
@@ -62,6 +82,7 @@ impl OpGenerator for Queue {
             return dequeue();
         }
         self.next += 1;
+        self.undelivered.insert(self.next, false);
         let value = Value::from(self.next);
         Op {
             f: "enqueue",
@@ -72,18 +93,63 @@ impl OpGenerator for Queue {
         }
     }
 
-    fn complete(&mut self, _thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
-        match op.f {
-            "dequeue" => {
-                let fits = |value: &Value| value.is_i64() || value.is_null();
-                field(answer, "dequeue_ok", "value", "an integer or null", fits).cloned()
-            }
-            _ => expect(answer, "enqueue_ok").map(|()| op.value.clone()),
+    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+        if let Some(element) = op.value.as_i64() {
+            expect(answer, "enqueue_ok")?;
+            self.undelivered.entry(element).and_modify(|it| *it = true);
+            return Ok(op.value.clone());
         }
+        let fits = |value: &Value| value.is_i64() || value.is_null();
+        let value = field(answer, "dequeue_ok", "value", "an integer or null", fits)?;
+        if let Some(element) = value.as_i64() {
+            self.undelivered.remove(&element);
+        } else if self.is_draining {
+            self.lag.record(thread, self.lacks_elements());
+        }
+        Ok(value.clone())
+    }
+
+    fn note_indeterminate(&mut self, op: &Op) {
+        self.indeterminate_dequeues += usize::from(op.f == "dequeue");
+    }
+
+    fn lagging_reads(&self) -> u64 {
+        self.lag.reads()
     }
 
     /// Drains the queue.
     fn last(&mut self, _thread: Thread, before: Option<&Value>) -> Option<Op> {
+        self.is_draining = true;
         (before != Some(&Value::Null)).then(dequeue)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_empty_queue_lags_until_each_element_is_delivered_or_may_have_been() {
+        let (mut queue, thread) = ((QUEUE.generator)(&super::super::mix(), 1), Thread(0));
+        let respond = |queue: &mut dyn OpGenerator, op: &Op, response: Value| {
+            queue.complete(thread, op, response.as_object().unwrap()).unwrap();
+        };
+        let ops = std::iter::repeat_with(|| queue.next(thread, false));
+        let enqueues = Vec::from_iter(ops.filter(|op| op.f == "enqueue").take(3));
+        for op in &enqueues[..2] {
+            respond(&mut *queue, op, json!({"type": "enqueue_ok"}));
+        }
+        let (drain, empty) = (
+            queue.last(thread, None).unwrap(),
+            json!({"type": "dequeue_ok", "value": null}),
+        );
+        respond(&mut *queue, &drain, json!({"type": "dequeue_ok", "value": 1}));
+        respond(&mut *queue, &drain, empty.clone());
+        assert_eq!(queue.lagging_reads(), 1);
+        queue.note_indeterminate(&drain);
+        respond(&mut *queue, &drain, empty);
+        assert_eq!(queue.lagging_reads(), 0);
     }
 }

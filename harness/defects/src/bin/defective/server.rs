@@ -111,10 +111,11 @@ impl Server {
             {
                 json!({"type": "error", "code": 11, "text": "the shard is frozen"})
             }
-            ("publishes-late", false)
-                if self
-                    .first_update
-                    .is_some_and(|at| at.elapsed() < PUBLICATION_DELAY) =>
+            ("publishes-late", is_update)
+                if (!is_update || request["type"] == "dequeue")
+                    && self
+                        .first_update
+                        .is_some_and(|at| at.elapsed() < PUBLICATION_DELAY) =>
             {
                 Store::default().apply(request)
             }

@@ -69,16 +69,26 @@ fn the_default_load_shows_that_half_of_the_keys_are_read_only() {
     assert_lost(&results, "the shard is frozen");
 }
 
-#[test]
-#[ignore = "slow; run make test-exhaustive"]
-fn eventual_consistency_gets_the_recovery_time() {
+fn assert_waits_for_convergence(workload: &str) {
     for (recovery_time, expected) in [("60s", None), ("10s", Some(FindingKind::Violation))] {
         let results = run(
             "publishes-late",
-            ("set", "eventual"),
+            (workload, "eventual"),
             recovery_time,
             "--time-limit 2s",
         );
         assert_finding(recovery_time, &results, expected);
     }
+}
+
+#[test]
+#[ignore = "slow; run make test-exhaustive"]
+fn an_eventually_consistent_set_gets_the_recovery_time() {
+    assert_waits_for_convergence("set");
+}
+
+#[test]
+#[ignore = "slow; run make test-exhaustive"]
+fn an_eventually_consistent_queue_gets_the_recovery_time() {
+    assert_waits_for_convergence("queue");
 }
