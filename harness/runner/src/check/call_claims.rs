@@ -11,9 +11,10 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Op, ReadModeId};
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
-use super::claim_checker::{ClaimChecker, Context, Finding, TOO_FEW};
+use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::leases::Tolerance;
 use super::{JudgeOptions, JudgedCalls, isolation, judge_calls, run_history};
+use crate::compat::results::TOO_FEW;
 use crate::failure::Result;
 use crate::output;
 use crate::workload::abbreviate::shortened;

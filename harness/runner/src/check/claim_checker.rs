@@ -68,6 +68,3 @@ pub trait ClaimChecker {
         None
     }
 }
-
-/// How [`ClaimChecker::too_few_reads`] begins its reason.
-pub(super) const TOO_FEW: &str = "too few";

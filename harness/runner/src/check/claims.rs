@@ -8,6 +8,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, JOINT, La
 
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::{JudgeOptions, RunHistory};
+pub use crate::compat::results::lacks_operations;
 use crate::config::test_file::{JudgedMode, Test};
 use crate::failure::Result;
 use crate::output;
@@ -227,12 +228,6 @@ pub fn in_short(checked: &Checked, ops: usize) -> (ClaimVerdict, String) {
             )
         }
     }
-}
-
-/// Whether a claim is unknown only because too few operations were checked.
-#[must_use]
-pub fn lacks_operations(claim: &Claim) -> bool {
-    claim.reason.starts_with(super::claim_checker::TOO_FEW)
 }
 
 #[cfg(test)]

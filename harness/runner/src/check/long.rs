@@ -49,7 +49,7 @@ impl Outcome {
         self.run.omitted.keys_together
     }
 
-    /// Whether the [`gap`](Self::gap) is due to a lack of memory.
+    /// Whether some operations were not checked for lack of memory.
     pub(crate) fn is_out_of_memory(&self) -> bool {
         self.run.omitted.part
     }
@@ -129,6 +129,7 @@ impl<'a> Long<'a> {
         };
         let mut run = streamed.sample(self.ops, each)?;
         let checked = check_claims_with(self.test, &run.history, streamed, self.test.ok_ops_min(), limits)?;
+        run.omitted.part = !streamed.out_of_memory().is_empty();
         let shown = checked
             .counterexample
             .as_ref()

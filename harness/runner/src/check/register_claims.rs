@@ -9,11 +9,12 @@ use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 
 use super::anomaly_names::Naming;
-use super::claim_checker::{ClaimChecker, Context, Finding, TOO_FEW};
+use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::explanation::Explanation;
 use super::invariants::judge_numbering;
 use super::sessions::{clients_moved, is_reportable};
 use super::{JudgeOptions, registers, results};
+use crate::compat::results::TOO_FEW;
 use crate::config::catalog;
 use crate::failure::Result;
 

@@ -48,7 +48,7 @@ pub struct RunHistory<'a> {
     leases: Option<Tolerance>,
 }
 
-/// What the check of a long history of registers omitted.
+/// What the check of a long history omitted.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Omitted {
     /// A part did not fit into memory.

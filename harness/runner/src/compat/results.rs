@@ -7,7 +7,7 @@ use splitbrain_nemesis::actions::REJECTED;
 use splitbrain_nemesis::network::ear::Heard;
 use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_reports::event_log::{Cause, Entry};
-use splitbrain_reports::results::{Fault, FaultRecord, NemesisEvent, Results, RunResults};
+use splitbrain_reports::results::{Claim, Fault, FaultRecord, NemesisEvent, Results, RunResults};
 
 use crate::check::RunHistory;
 use crate::config::schedule_file;
@@ -20,6 +20,15 @@ use crate::report::{cause, redraw, write};
 use crate::store::RunFolder;
 use crate::verdict::evidence;
 use crate::{logs, output};
+
+/// How the reason of a claim begins if too few operations were checked.
+pub(crate) const TOO_FEW: &str = "too few";
+
+/// Whether a claim is unknown only because too few operations were checked. The released [`Claim`] has no field for that.
+#[must_use]
+pub fn lacks_operations(claim: &Claim) -> bool {
+    claim.reason.starts_with(TOO_FEW)
+}
 
 fn full(results: &Results) -> RunResults {
     results.clone().into()

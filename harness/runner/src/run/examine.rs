@@ -84,10 +84,7 @@ pub(super) fn examine(
         });
         match outcome {
             Ok(outcome) => {
-                let mut claims = outcome.checked.claims.iter();
-                let is_short =
-                    outcome.is_out_of_memory() || claims.any(|claim| claim.reason == memory::SHORTAGE);
-                shortage = match is_short {
+                shortage = match outcome.is_out_of_memory() {
                     true => Some(out_of_memory(folder)),
                     false => outcome.gap,
                 };

@@ -429,10 +429,7 @@ impl Progress<'_> {
             self.lags[mode].set_rates(&mut claim.staleness);
             let too_few = ((*reads as u64) < self.test.ok_ops_min()).then(|| too_few_reads(*reads as u64));
             // That the checker did not finish matters more than the number of reads.
-            let is_undecided = gap.is_none()
-                && !is_empty
-                && claim.verdict == ClaimVerdict::Unknown
-                && !super::claims::lacks_operations(claim);
+            let is_undecided = gap.is_none() && !is_empty && claim.verdict == ClaimVerdict::Unknown;
             if let Some(gap) = gap.or(too_few.as_deref()) {
                 claim.strongest_model = None;
                 if claim.verdict != ClaimVerdict::Invalid && !is_undecided {

@@ -255,7 +255,7 @@ impl<'a> Streamed<'a> {
         Ok(run.checker(self.context).check(claim, modes, &limits.renewed())?)
     }
 
-    fn out_of_memory(&self) -> MutexGuard<'_, BTreeSet<Vec<usize>>> {
+    pub(super) fn out_of_memory(&self) -> MutexGuard<'_, BTreeSet<Vec<usize>>> {
         self.out_of_memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
