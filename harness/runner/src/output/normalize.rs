@@ -27,7 +27,9 @@ fn regex(pattern: &str) -> Regex {
 }
 
 /// A message without secrets, colors, numbers, dates, directories and padding, so that it is the same in every run.
-pub(crate) fn normalized(message: &str) -> String {
+#[doc(hidden)]
+#[must_use]
+pub fn normalized(message: &str) -> String {
     // A secret would no longer be recognized afterward.
     let text = splitbrain_drivers::secrets::redact(message);
     // A color code ends with a letter, and would form a number with the word after it.

@@ -316,18 +316,6 @@ impl Record {
     }
 }
 
-/// Whether two runs failed in the same way: reasons differ in numbers, such as those of processes, and in how many more nodes did the same.
-pub(super) fn alike(a: &str, b: &str) -> bool {
-    let words = |text: &str| -> String {
-        let parts = text.split("; ").filter(|part| !part.starts_with("so did "));
-        parts
-            .flat_map(str::chars)
-            .filter(|c| !c.is_ascii_digit())
-            .collect()
-    };
-    words(a) == words(b)
-}
-
 impl Seen {
     /// How much was seen, in words.
     #[must_use]

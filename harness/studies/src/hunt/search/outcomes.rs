@@ -19,7 +19,7 @@ use crate::verdict::evidence::FAILOVER;
 
 use crate::hunt::crash_points::Outcome;
 use crate::hunt::effort::has_served;
-use crate::hunt::record::{Failed, alike};
+use crate::hunt::record::Failed;
 use crate::hunt::seen::sights_of;
 use crate::hunt::swarm::with_options;
 use crate::hunt::throttle;
@@ -256,8 +256,9 @@ impl Search<'_> {
 
     /// Records a run that ended with an error. Returns whether it is the first with that error, and is therefore kept.
     fn note_failed(&mut self, reason: &str, run: &Path) -> bool {
-        let failed = &mut self.record.failed;
-        if let Some(known) = failed.iter_mut().find(|known| alike(&known.reason, reason)) {
+        let (failed, message) = (&mut self.record.failed, output::normalized(reason));
+        let is_same = |known: &&mut Failed| output::normalized(&known.reason) == message;
+        if let Some(known) = failed.iter_mut().find(is_same) {
             known.times += 1;
             return false;
         }
@@ -332,14 +333,6 @@ mod tests {
         assert_eq!(error_of(b"error: no room\n  make some\n"), "no room\n  make some");
         assert_eq!(error_of(b"seed 5\nerror: no room\n"), "no room");
         assert_eq!(error_of(b"seed 5\nchecking\n"), "seed 5\nchecking");
-    }
-
-    #[test]
-    fn reasons_are_alike_whatever_their_numbers() {
-        assert!(alike("n2 (process 17) exited", "n1 (process 4) exited"));
-        assert!(alike("n1 ended; so did n2", "n1 ended; so did n2 and n3"));
-        assert!(!alike("n1 ended; so did n2", "n1 ended; so did n2; n3 panicked"));
-        assert!(!alike("n2 exited", "no node led within 20 s"));
     }
 
     #[test]
