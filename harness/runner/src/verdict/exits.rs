@@ -24,7 +24,10 @@ fn describe(exit: &RecordedExit, remark: &str) -> String {
 /// A note for each expected exit.
 pub(crate) fn notes(exits: &[RecordedExit]) -> impl Iterator<Item = String> {
     exits.iter().filter_map(|exit| match exit.class {
-        ExitClass::Injected => Some(describe(exit, "expected, because it names the injected error")),
+        ExitClass::Injected => Some(describe(
+            exit,
+            "expected, because its output names the injected error",
+        )),
         ExitClass::Declared => Some(describe(exit, "expected, because `expected-exits` declares it")),
         _ => None,
     })

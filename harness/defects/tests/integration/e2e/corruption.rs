@@ -61,7 +61,7 @@ fn a_node_that_refuses_to_start_gets_its_file_back() {
         assert_result(
             &results,
             RunVerdict::Pass,
-            "bad checksum (expected, because it names the injected error)",
+            "bad checksum (expected, because its output names the injected error)",
         );
     }
 }
