@@ -291,12 +291,7 @@ struct Conductor<'a> {
 
 impl<'a> Conductor<'a> {
     fn set_up(&mut self) -> Result<(), ConductError> {
-        for node in self.arena.nodes.nodes() {
-            self.arena
-                .nodes
-                .disk(node)
-                .inspect(|disk| disk.report_to(self.arena.network.events(), node));
-        }
+        self.arena.observe_disks();
         // Faults of one variant have the same prerequisites, and a long run has many thousands of them.
         let mut checked = BTreeSet::new();
         for Part { event, fault, .. } in &mut self.parts {

@@ -97,6 +97,15 @@ pub struct Arena<'a> {
 }
 
 impl<'a> Arena<'a> {
+    /// Makes the disks of all nodes report their file operations as events.
+    pub fn observe_disks(&self) {
+        for node in self.nodes.nodes() {
+            if let Some(disk) = self.nodes.disk(node) {
+                disk.report_to(self.network.events(), node);
+            }
+        }
+    }
+
     /// The commands that inject all faults, if the cluster runs outside the sandbox.
     pub(crate) fn commands(&self) -> Option<&'a dyn FaultCommands> {
         self.actions?.commands()

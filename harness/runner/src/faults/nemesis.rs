@@ -199,12 +199,7 @@ impl Context {
         if self.test.sights || self.test.spec().is_some() {
             events.record_files();
             // The conductor starts only with the first fault, which may stop the node for good.
-            for node in arena.nodes.nodes() {
-                arena
-                    .nodes
-                    .disk(node)
-                    .inspect(|disk| disk.report_to(events, node));
-            }
+            arena.observe_disks();
         }
         let mut schedule = self.test.schedule.clone();
         self.cluster.processes().note_servers();
