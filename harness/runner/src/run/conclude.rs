@@ -97,12 +97,7 @@ impl<'a> Conclusion<'a> {
             assessment.findings.extend(broken.undecided_by(&checked.claims));
         }
         if test.stops_when_decided && after.broken.is_some() {
-            // Such a run does not show that another bug is fixed.
-            let advice = "pass --stop-on-violation=false to look for further bugs".to_owned();
-            let detail = "the run ended at its first violation";
-            assessment
-                .gaps
-                .push(Gap::new("stopped-early", detail, Some(advice)));
+            assessment.gaps.push(stopped_early("violation"));
         }
         let nemesis = read_nemesis(&directory.nemesis());
         Ok(Self {
@@ -187,13 +182,7 @@ impl<'a> Conclusion<'a> {
             .findings
             .extend_from_slice(&outcome.dropped_lines);
         if self.test.stop_on_violation && failed.iter().any(|it| it.violation.is_some()) {
-            // Such a run does not show that another bug is fixed.
-            let detail = "--stop-on-violation ends the load at the first failed assertion or forbidden line";
-            let gap = Gap::new(
-                "stopped-early",
-                detail,
-                Some("run the test without that option".to_owned()),
-            );
+            let gap = stopped_early("failed assertion or forbidden line");
             results.assessment.gaps.push(gap);
         }
         results.claims.extend(claims);
@@ -561,6 +550,16 @@ impl<'a> Conclusion<'a> {
         }
         (results, self.file_errors)
     }
+}
+
+/// The gap of a run that ended at its first `event`. It does not show that another bug is fixed.
+fn stopped_early(event: &str) -> Gap {
+    let advice = "pass --stop-on-violation=false to look for further bugs".to_owned();
+    Gap::new(
+        "stopped-early",
+        format!("the run ended at its first {event}"),
+        Some(advice),
+    )
 }
 
 /// The fields of the results that the configuration determines.
