@@ -89,7 +89,7 @@ impl Propagation {
                 }
                 previous = Some(response.value.unwrap_or_default());
             }
-            // A counter that also decreases shows its lag only in that the nodes disagree.
+            // The nodes of a counter must also agree about the indeterminate updates.
             counters.extend(previous.and_then(|value| value.as_i64()));
             is_lagging |= client.load.generator().lagging_reads() > lagging_reads;
         }

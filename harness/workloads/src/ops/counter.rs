@@ -1,5 +1,7 @@
 //! A counter.
 
+use std::ops::RangeInclusive;
+
 use serde_json::{Map, Value};
 use splitbrain_checker::model::BuiltIn;
 
@@ -33,9 +35,11 @@ pub(super) struct Counter {
     random: Random,
     mix: Mix,
     deltas: &'static [i64],
-    /// The sum of the acknowledged deltas, and the least value of a read that has caught up.
+    /// The sum of the acknowledged deltas, and those of the negative and of the positive indeterminate ones.
     acknowledged: i64,
-    expected: Option<i64>,
+    indeterminate: [i64; 2],
+    /// The values of a read that has caught up.
+    expected: RangeInclusive<i64>,
     lag: Lag,
 }
 
@@ -46,9 +50,14 @@ impl Counter {
             mix: mix.clone(),
             deltas,
             acknowledged: 0,
-            expected: None,
+            indeterminate: [0; 2],
+            expected: i64::MIN..=i64::MAX,
             lag: Lag::default(),
         }
+    }
+
+    fn only_grows(&self) -> bool {
+        self.deltas.iter().all(|delta| *delta >= 0)
     }
 }
 
@@ -84,7 +93,10 @@ impl OpGenerator for Counter {
         match op.effect {
             Effect::Reads => {
                 let value = field(answer, "read_ok", "value", "an integer", Value::is_i64)?;
-                self.lag.record(thread, value.as_i64() < self.expected);
+                self.lag.record(
+                    thread,
+                    value.as_i64().is_some_and(|it| !self.expected.contains(&it)),
+                );
                 Ok(value.clone())
             }
             _ => {
@@ -96,8 +108,15 @@ impl OpGenerator for Counter {
     }
 
     fn await_convergence(&mut self) {
-        let only_grows = self.deltas.iter().all(|delta| *delta >= 0);
-        (self.expected, self.lag) = (only_grows.then_some(self.acknowledged), Lag::default());
+        if self.only_grows() {
+            self.expected = self.acknowledged..=i64::MAX;
+        }
+        self.lag = Lag::default();
+    }
+
+    fn note_indeterminate(&mut self, op: &Op) {
+        let delta = op.value.as_i64().unwrap_or_default();
+        self.indeterminate[usize::from(delta > 0)] += delta;
     }
 
     fn lagging_reads(&self) -> u64 {
@@ -105,6 +124,11 @@ impl OpGenerator for Counter {
     }
 
     fn last(&mut self, _thread: Thread, before: Option<&Value>) -> Option<Op> {
+        // The total of a counter that also decreases is known only once the updates have stopped.
+        if !self.only_grows() {
+            let [least, most] = self.indeterminate.map(|sum| self.acknowledged + sum);
+            self.expected = least..=most;
+        }
         before.is_none().then(|| read(Some(Mark::Final)))
     }
 }

@@ -18,7 +18,6 @@ pub const QUEUE: Operations = Operations {
             mix: mix.clone(),
             next: 0,
             undelivered: HashMap::new(),
-            indeterminate_dequeues: 0,
             is_draining: false,
             lag: Lag::default(),
         })
@@ -51,17 +50,8 @@ struct Queue {
     next: i64,
     /// The elements that no dequeue has returned, and whether each was acknowledged.
     undelivered: HashMap<i64, bool>,
-    /// Each may have removed one of those.
-    indeterminate_dequeues: usize,
     is_draining: bool,
     lag: Lag,
-}
-
-impl Queue {
-    fn lacks_elements(&self) -> bool {
-        let acknowledged = self.undelivered.values().filter(|it| **it);
-        acknowledged.count() > self.indeterminate_dequeues
-    }
 }
 
 fn dequeue() -> Op {
@@ -104,13 +94,10 @@ impl OpGenerator for Queue {
         if let Some(element) = value.as_i64() {
             self.undelivered.remove(&element);
         } else if self.is_draining {
-            self.lag.record(thread, self.lacks_elements());
+            // Even an element that an indeterminate dequeue removed may be delivered again.
+            self.lag.record(thread, self.undelivered.values().any(|it| *it));
         }
         Ok(value.clone())
-    }
-
-    fn note_indeterminate(&mut self, op: &Op) {
-        self.indeterminate_dequeues += usize::from(op.f == "dequeue");
     }
 
     fn lagging_reads(&self) -> u64 {
@@ -131,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_empty_queue_lags_until_each_element_is_delivered_or_may_have_been() {
+    fn an_empty_queue_lags_until_each_acknowledged_element_is_delivered() {
         let (mut queue, thread) = ((QUEUE.generator)(&super::super::mix(), 1), Thread(0));
         let respond = |queue: &mut dyn OpGenerator, op: &Op, response: Value| {
             queue.complete(thread, op, response.as_object().unwrap()).unwrap();
@@ -148,7 +135,7 @@ mod tests {
         respond(&mut *queue, &drain, json!({"type": "dequeue_ok", "value": 1}));
         respond(&mut *queue, &drain, empty.clone());
         assert_eq!(queue.lagging_reads(), 1);
-        queue.note_indeterminate(&drain);
+        respond(&mut *queue, &drain, json!({"type": "dequeue_ok", "value": 2}));
         respond(&mut *queue, &drain, empty);
         assert_eq!(queue.lagging_reads(), 0);
     }

@@ -92,3 +92,9 @@ fn an_eventually_consistent_set_gets_the_recovery_time() {
 fn an_eventually_consistent_queue_gets_the_recovery_time() {
     assert_waits_for_convergence("queue");
 }
+
+#[test]
+#[ignore = "slow; run make test-exhaustive"]
+fn a_counter_that_also_decreases_gets_the_recovery_time() {
+    assert_waits_for_convergence("pn-counter");
+}
