@@ -169,6 +169,10 @@ impl Entry {
             attempt.key.inspect(|key| self.keys.served(*key, invoked_ns));
             return self.note_success(invoked_ns, attempt.is_leader);
         };
+        // Otherwise the last and the first success of two leaderships, which can both carry the old role, would form a series.
+        if self.last_served_ns() < invoked_ns.checked_sub(ROLE_SETTLED_NS) {
+            self.series.0 = None;
+        }
         if invoked_ns < healed_ns {
             return;
         }
@@ -359,7 +363,8 @@ impl Service {
             let serves_others = entries.iter().any(|it| it.1.is_served());
             for (operation, entry) in entries {
                 let (peers, failure) = (peers(&nodes, *operation), &entry.last_failure);
-                if !entry.is_required(roles[node], &peers) {
+                // A missed status response does not end an exemption.
+                if !entry.is_required(roles[node].or(entry.role.0), &peers) {
                     continue;
                 }
                 let fails_alike = |it: &&Entry| !it.is_served() || it.last_failure.error == failure.error;

@@ -112,6 +112,40 @@ fn a_write_that_precedes_the_news_of_an_election_does_not_show_that_followers_se
 }
 
 #[test]
+fn writes_at_the_edges_of_two_leaderships_do_not_show_that_followers_serve_them() {
+    let (service, usual) = (
+        Service::new(3),
+        [(LEADER, true), (FOLLOWER, false), (FOLLOWER, false)],
+    );
+    for start in [0, 10] {
+        send(&service, start..start + 5, usual);
+        send(
+            &service,
+            start + 7..start + 8,
+            [(None, false), (FOLLOWER, true), (FOLLOWER, false)],
+        );
+    }
+    send(&service, 20..30, usual);
+    assert_eq!(service.pending(&[LEADER, FOLLOWER, FOLLOWER], NOW), []);
+}
+
+#[test]
+fn a_former_leader_stays_exempt_while_its_role_is_unknown() {
+    let service = Service::new(3);
+    send(
+        &service,
+        0..5,
+        [(LEADER, true), (FOLLOWER, false), (FOLLOWER, false)],
+    );
+    send(
+        &service,
+        5..200,
+        [(FOLLOWER, false), (LEADER, true), (FOLLOWER, false)],
+    );
+    assert_eq!(service.pending(&[None, LEADER, FOLLOWER], NOW), []);
+}
+
+#[test]
 fn without_faults_an_operation_is_pending_if_its_last_request_failed() {
     let service = Service::new(3);
     send(&service, 0..2, [(None, true); 3]);
