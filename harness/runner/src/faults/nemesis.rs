@@ -18,7 +18,7 @@ use super::actions::Administrator;
 use super::control::Applying;
 use super::failovers::{Failovers, Succession};
 use super::holding::Holder;
-use super::pacing::{self, Observer, Pacer, Serving};
+use super::pacing::{self, Observer, Pacer, REPEAT_TIME, Serving};
 use super::quiet::Quiet;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::recovery_time;
@@ -136,8 +136,6 @@ pub(crate) struct Outcome {
     pub(crate) notes: Vec<String>,
 }
 
-/// A refused operation is awaited while clients request it at least this often.
-const REPEAT_TIME: Duration = Duration::from_secs(5);
 const LOAD_POLL: Duration = Duration::from_millis(20);
 
 impl Context {

@@ -25,6 +25,8 @@ const AFTER_TAKEOVER: Duration = Duration::from_secs(1);
 const AFTER_RECOVERY: Duration = Duration::from_millis(500);
 /// How long intermittent refusals are observed. Clients need a few retries to find a key that a node no longer serves.
 const INTERMITTENT_WAIT: Duration = Duration::from_secs(4);
+/// A refusal or an outdated read postpones a fault while clients see it at least this often.
+pub(super) const REPEAT_TIME: Duration = Duration::from_secs(5);
 /// What an episode may need beyond its first fault, and the fault-free end of the load.
 const RESERVE: Duration = Duration::from_secs(6);
 
@@ -250,7 +252,8 @@ impl Pacer {
             Serving::Refused => true,
         };
         let is_healing = !is_healed && waited < self.scale.recovery_timeout(self.start_up);
-        let is_lagging = self.lag.0 > 0 && waited < self.convergence_wait();
+        // A node that returned an outdated read may have become a standby since.
+        let is_lagging = self.lag.0 > 0 && waited < self.convergence_wait().min(self.lag.1 + REPEAT_TIME);
         if !(is_pending || is_healing || is_lagging) {
             self.served_after.get_or_insert(waited);
         }

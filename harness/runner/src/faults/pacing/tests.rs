@@ -178,6 +178,24 @@ fn no_fault_follows_one_after_which_the_replicas_diverged() {
 }
 
 #[test]
+fn an_outdated_read_that_does_not_recur_postpones_a_fault_only_briefly() {
+    let test = configure(TestOptions::from_command("splitbrain run --system etcd").unwrap()).unwrap();
+    let (system, scale) = (test.system().unwrap(), TimeScale::of(&test).unwrap());
+    let mut pacer = Pacer::new(test, system, scale, 0, Duration::ZERO);
+    // Its clock stands still, and so does its number of lagging reads.
+    let cluster = Mock {
+        now_ms: Cell::new(3_000),
+        healed_ms: Cell::new(0),
+        failover_ms: None,
+        recovery_ms: Some(0),
+    };
+    assert!(!pacer.has_not_recovered(Duration::ZERO, &cluster));
+    let waits =
+        [0, 4, 5, 6].map(|seconds| pacer.awaits_service(true, Duration::from_secs(seconds), &cluster));
+    assert_eq!(waits, [true, true, true, false]);
+}
+
+#[test]
 fn waits_replace_later_faults_under_a_time_limit() {
     let (planned, adapted, _) = conduct("partition,kill --time-limit 2m", Some(10_000), Some(3_000));
     assert_eq!(adapted.time_limit, Span::seconds(120));
