@@ -117,18 +117,23 @@ fn every_workload_detects_its_mutant() {
     assert_eq!(count, 11);
 }
 
-#[test]
-#[ignore = "slow; run make test-exhaustive"]
-fn every_workload_is_kept_by_clean_systems() {
-    // What a lock without tokens guards is lost, whoever serves the lock.
-    let names = WORKLOADS.iter().map(|workload| workload.name);
-    let names = names.filter(|name| *name != "unfenced-lock");
-    let systems = ["raft", "zab", "paxos", "2pc"];
-    for (workload, system) in names.flat_map(|name| systems.map(|system| (name, system))) {
-        simulate(
-            &format!("{system} --workload {workload} --seeds 1 --safety-time 3s --rate 100"),
-            0,
-        );
+/// One of its checks needs several seconds of CPU time, and their time limit is in real time.
+mod exclusive {
+    use super::{WORKLOADS, simulate};
+
+    #[test]
+    #[ignore = "slow; run make test-exhaustive"]
+    fn every_workload_is_kept_by_clean_systems() {
+        // What a lock without tokens guards is lost, whoever serves the lock.
+        let names = WORKLOADS.iter().map(|workload| workload.name);
+        let names = names.filter(|name| *name != "unfenced-lock");
+        let systems = ["raft", "zab", "paxos", "2pc"];
+        for (workload, system) in names.flat_map(|name| systems.map(|system| (name, system))) {
+            simulate(
+                &format!("{system} --workload {workload} --seeds 1 --safety-time 3s --rate 100"),
+                0,
+            );
+        }
     }
 }
 
