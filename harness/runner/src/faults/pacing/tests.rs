@@ -182,7 +182,7 @@ fn an_outdated_read_that_does_not_recur_postpones_a_fault_only_briefly() {
     let test = configure(TestOptions::from_command("splitbrain run --system etcd").unwrap()).unwrap();
     let (system, scale) = (test.system().unwrap(), TimeScale::of(&test).unwrap());
     let mut pacer = Pacer::new(test, system, scale, 0, Duration::ZERO);
-    // Its clock stands still, and so does its number of lagging reads.
+    // Its clock is frozen, so its number of lagging reads is constant.
     let cluster = Mock {
         now_ms: Cell::new(3_000),
         healed_ms: Cell::new(0),
