@@ -118,8 +118,8 @@ impl Observer for Observed<'_> {
         states.max().unwrap_or(Serving::All)
     }
 
-    fn is_intermittent(&self) -> bool {
-        self.context.load.service.is_intermittent()
+    fn is_doubtful(&self) -> bool {
+        self.context.load.service.is_doubtful()
     }
 
     fn lagging_reads(&self) -> u64 {

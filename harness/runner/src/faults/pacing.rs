@@ -23,8 +23,8 @@ use crate::workload::ops::EVENTUAL;
 const AFTER_TAKEOVER: Duration = Duration::from_secs(1);
 /// How long a cluster that recovered late serves before the next fault.
 const AFTER_RECOVERY: Duration = Duration::from_millis(500);
-/// How long intermittent refusals are observed. Clients need a few retries to find a key that a node no longer serves.
-const INTERMITTENT_WAIT: Duration = Duration::from_secs(4);
+/// How long doubtful service is observed. Clients need a few retries to find a key that a node no longer serves.
+const DOUBT_WAIT: Duration = Duration::from_secs(4);
 /// A refusal or an outdated read postpones a fault while clients see it at least this often.
 pub(super) const REPEAT_TIME: Duration = Duration::from_secs(5);
 /// What an episode may need beyond its first fault, and the fault-free end of the load.
@@ -47,8 +47,8 @@ pub(super) trait Observer {
     fn succession(&self, held: Held<'_>) -> Succession;
     /// The state of the operations that were pending at `cutoff_ns`.
     fn serving(&self, cutoff_ns: u64) -> Serving;
-    /// See [`Service::is_intermittent`](crate::load::service::Service::is_intermittent).
-    fn is_intermittent(&self) -> bool;
+    /// See [`Service::is_doubtful`](crate::load::service::Service::is_doubtful).
+    fn is_doubtful(&self) -> bool;
     /// See [`OpGenerator::lagging_reads`](crate::workload::OpGenerator::lagging_reads).
     fn lagging_reads(&self) -> u64;
 }
@@ -308,8 +308,8 @@ pub(super) fn serving(waited: Duration, cluster: &impl Observer) -> Serving {
 
 /// How long after a step became due new refusals still postpone it.
 fn observation(cluster: &impl Observer) -> Duration {
-    match cluster.is_intermittent() {
-        true => INTERMITTENT_WAIT,
+    match cluster.is_doubtful() {
+        true => DOUBT_WAIT,
         false => Duration::ZERO,
     }
 }

@@ -351,9 +351,11 @@ impl Service {
         nodes[node][index].1.keys.next_retry(&keys, now_ns)
     }
 
-    /// Whether a node has alternated between serving and refusing an operation since the last fault.
-    pub(crate) fn is_intermittent(&self) -> bool {
-        self.nodes().iter().flatten().any(|it| it.1.keys.is_intermittent)
+    /// Whether a node has served an operation since the last fault, but may do so only for some keys.
+    pub(crate) fn is_doubtful(&self) -> bool {
+        let healed_ns = self.healed_ns();
+        let is_doubtful = |it: &Entry| it.last_served_ns() >= Some(healed_ns) && it.keys.is_doubtful();
+        healed_ns > 0 && self.nodes().iter().flatten().any(|it| is_doubtful(&it.1))
     }
 
     /// What has been pending since `cutoff_ns` or earlier, given whether each node is a leader now.

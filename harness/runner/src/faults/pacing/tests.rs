@@ -30,7 +30,7 @@ impl Observer for Mock {
         }
     }
 
-    fn is_intermittent(&self) -> bool {
+    fn is_doubtful(&self) -> bool {
         false
     }
 
@@ -225,7 +225,7 @@ impl Observer for Intermittent {
         }
     }
 
-    fn is_intermittent(&self) -> bool {
+    fn is_doubtful(&self) -> bool {
         true
     }
 

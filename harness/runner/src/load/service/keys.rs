@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::{Cause, Failure};
+use super::{Cause, FAILURES_MIN, Failure};
 
 /// The record of served keys starts again at this size. The keys that are in use soon return to it.
 const SERVED_MAX: usize = 8_192;
@@ -35,7 +35,9 @@ pub(super) struct Keys {
     first_refusal_ns: Option<u64>,
     resumed_ns: Option<u64>,
     /// Whether it has refused another one after that. A failover does not explain that, but the loss of some keys does.
-    pub(super) is_intermittent: bool,
+    is_intermittent: bool,
+    /// The requests that it has served since the last fault or refusal.
+    successes: u64,
     /// Whether it rejected some keys before the first fault, as a node does that has only its own shard.
     pub(super) is_shard: bool,
 }
@@ -47,6 +49,7 @@ impl Keys {
         }
         let last_ns = self.served.entry(key).or_default();
         *last_ns = invoked_ns.max(*last_ns);
+        self.successes += 1;
         if self.first_refusal_ns.is_some_and(|ns| ns < invoked_ns) {
             self.resumed_ns.get_or_insert(invoked_ns);
         }
@@ -62,6 +65,7 @@ impl Keys {
             return;
         }
         if !(precedes_faults || self.is_shard || failure.cause == Cause::Conflict) {
+            self.successes = 0;
             self.first_refusal_ns.get_or_insert(failure.invoked_ns);
             self.is_intermittent |= self.resumed_ns.is_some_and(|ns| ns < failure.invoked_ns);
         }
@@ -83,7 +87,13 @@ impl Keys {
     pub(super) fn forget_refusals(&mut self) {
         self.refused.clear();
         (self.first_refusal_ns, self.resumed_ns, self.is_intermittent) = (None, None, false);
-        self.is_suspect = false;
+        (self.is_suspect, self.successes) = (false, 0);
+    }
+
+    /// Whether the requests since the last fault could hide the loss of some keys. A few successes may be chance.
+    pub(super) fn is_doubtful(&self) -> bool {
+        let is_unproven = self.successes < FAILURES_MIN && !self.served.is_empty();
+        is_unproven || self.is_intermittent || !self.refused.is_empty()
     }
 
     pub(super) fn refusals(&self) -> impl Iterator<Item = &Refused> {
@@ -139,6 +149,20 @@ mod tests {
         assert!(!keys.is_retry_due(50));
         keys.forget_refusals();
         assert!(!keys.is_intermittent);
+    }
+
+    #[test]
+    fn only_a_series_of_successes_shows_that_every_key_is_served() {
+        let mut keys = Keys::default();
+        assert!(!keys.is_doubtful());
+        (1..FAILURES_MIN).for_each(|key| keys.served(key, key));
+        keys.refused(99, &at(10), false);
+        (1..FAILURES_MIN).for_each(|key| keys.served(key, 20 + key));
+        assert!(keys.is_doubtful());
+        keys.served(7, 30);
+        assert!(!keys.is_doubtful());
+        keys.forget_refusals();
+        assert!(keys.is_doubtful());
     }
 
     #[test]
