@@ -1,43 +1,27 @@
-//! Campaigns: many runs, planned before the first begins, and kept night by night.
+//! Campaigns: nightly runs that test a system, and track each bug until it is fixed.
 //!
-//! ```text
-//! FILE.toml ─▶ plan ─▶ DIR/plan.jsonl ─▶ run (any number of machines, each a slice) ─▶ DIR/units/ID.jsonl
-//!                                                                                            │
-//!   status, campaign.html, outputs for machines ◀── nights.sqlite, all nights ◀── merge DIR… ◀┘
-//! ```
+//! | module | responsibility |
+//! |---|---|
+//! | `planning` | turns a campaign file or a system file into an immutable plan of units |
+//! | `execution` | spends the budget of one shard on replays, units, hunts and shrinking |
+//! | `storage` | the directory of a nightly run, and the database of all of them |
+//! | `tracking` | derives the state of each bug from the stored events |
+//! | `output` | the gate, the dashboard, and the formats for terminals and CI |
 //!
-//! A unit is finished when its record is on the disk, and it is not run again. What was planned and has no record was
-//! not run: nothing ever counts it as anything else.
+//! A unit is finished when its record is stored. A planned unit without a record always counts as not run.
 
-#[cfg(test)]
-mod accumulation;
-mod builds;
-mod estimate;
-pub mod expiry;
-mod fields;
-pub mod file;
-pub mod findings;
-pub mod folder;
-pub mod known_issues;
-mod matrix;
-pub mod night;
-pub mod nightly;
-pub mod nights;
-pub mod outputs;
-pub mod page;
-pub mod partition;
-pub mod plan;
-pub mod planned_file;
-mod progress;
-pub mod record;
-pub mod report;
-pub mod run;
-mod search;
-pub mod setup;
-pub mod sightings;
-pub mod signature;
+mod execution;
+mod output;
+mod planning;
+mod storage;
 #[cfg(test)]
 mod synthetic;
-mod tracker;
+mod tracking;
 
+// The public modules have their released names.
+pub use self::execution::{nightly, run};
+pub use self::output::{dashboard as page, formats as outputs, report, summary as findings};
+pub use self::planning::{file, partition, plan, planned_file};
+pub use self::storage::{database as nights, directory as folder, expiry, record, results as night, setup};
+pub use self::tracking::{known_issues, signature, signature_history as sightings};
 pub use crate::executor::status::roughly;

@@ -2,10 +2,10 @@
 
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
-use super::file::CampaignFile;
-use super::plan::{Plan, Unit};
-use super::record::{Circumstances, Judged, Record};
-use super::signature::Signature;
+use crate::campaign::planning::file::CampaignFile;
+use crate::campaign::planning::plan::{Plan, Unit};
+use crate::campaign::storage::record::{Circumstances, Judged, Record};
+use crate::campaign::tracking::signature::Signature;
 
 /// A plan of so many units, half of them of a planted bug.
 pub(super) fn plan(night: &str, units: u64) -> Plan {

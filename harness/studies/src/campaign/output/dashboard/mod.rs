@@ -1,0 +1,403 @@
+//! The page of a campaign, and beside it what a list of campaigns needs of it.
+
+mod news;
+mod units;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use splitbrain_reports::campaign::{self as shown, Dashboard};
+use splitbrain_reports::results::RunVerdict;
+
+use crate::campaign::output::report::{Report, Selection};
+use crate::campaign::planning::partition::Partition;
+use crate::campaign::storage::database::Nights;
+use crate::campaign::storage::directory::{CampaignFolder, write_durably};
+use crate::campaign::storage::results::Night;
+use crate::campaign::tracking::TargetNames;
+use crate::campaign::tracking::known_issues::KnownIssues;
+use crate::campaign::tracking::signature_history::{SeenShape, Sighting, State, sightings};
+use crate::config;
+use crate::failure::{Failure, Result};
+use crate::rerun::quoted;
+use units::Places;
+
+const LIMITS_LISTED: usize = 3;
+
+pub use crate::compat::campaign::of_nights;
+
+/// So many shapes of a failure are shown that were known before.
+const SHAPES_MAX: usize = 3;
+
+/// What is told of a campaign in a list: the file `campaign.json` beside the page.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Summary {
+    /// The version of the harness.
+    pub splitbrain: String,
+    /// The campaign's name.
+    pub campaign: String,
+    /// The night.
+    pub night: String,
+    /// When its first run began, `20260131T030012Z`; empty where none did.
+    pub started: String,
+    /// The verdict of the night.
+    pub verdict: RunVerdict,
+    /// Why.
+    pub reason: String,
+    /// The name of the page.
+    pub page: String,
+    /// What was tested.
+    pub subjects: Vec<String>,
+    /// In which read modes.
+    pub read_modes: Vec<String>,
+    /// The ids of the failures that were seen on the night.
+    pub signatures: Vec<String>,
+    /// The file of nights that the page tells of; none where it tells of a folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+    /// Which part of the units the page tells of, where it is not all: `slice:2/5`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<String>,
+}
+
+/// Draws the page of one folder again, of the same units as before; of all of them where there is none yet. Returns its path.
+///
+/// # Errors
+/// As [`of_folder`].
+pub fn draw_again(folder: &CampaignFolder) -> Result<PathBuf> {
+    let before = Summary::read(&folder.path().join("campaign.json"));
+    let part = before.and_then(|summary| summary.part?.parse().ok());
+    of_folder(folder, part.unwrap_or(Partition::WHOLE))
+}
+
+impl Summary {
+    /// The summary in a file; none where there is no such.
+    fn read(path: &Path) -> Option<Self> {
+        serde_json::from_str(&fs::read_to_string(path).ok()?).ok()
+    }
+
+    /// Whether the page tells of this file of nights, which has these campaigns, or of a folder of one of them.
+    fn is_of(&self, file: &str, campaigns: &[String]) -> bool {
+        match &self.file {
+            Some(known) => known == file,
+            None => campaigns.contains(&self.campaign),
+        }
+    }
+}
+
+/// Writes the page of one folder: of the part that a machine ran, or of all units, where others share the folder. Returns its
+/// path.
+///
+/// # Errors
+/// If the folder cannot be read or the page not be written.
+pub fn of_folder(folder: &CampaignFolder, partition: Partition) -> Result<PathBuf> {
+    let night = Night::of_folder(folder)?;
+    let is_of_others = |(place, record): (usize, &Option<_>)| record.is_some() && !partition.has(place);
+    let is_shared = night.records.iter().enumerate().any(is_of_others);
+    let partition = if is_shared { Partition::WHOLE } else { partition };
+    let night = night.part(partition);
+    let report = Report::of_directory(folder, partition, &KnownIssues::default())?;
+    let failures = sightings(std::slice::from_ref(&night));
+    let mut places = Places::of(folder.path());
+    places.add(&night.plan.header.night, vec![PathBuf::from(".")]);
+    let part = (partition != Partition::WHOLE).then(|| partition.to_string());
+    let command = "splitbrain campaign status .".to_owned();
+    let told = Told {
+        report: &report,
+
+        nights: &[night],
+        failures: &failures,
+        places: &places,
+        is_alone: true,
+        file: None,
+        part,
+        command,
+    };
+    told.write(folder.path(), "campaign")
+}
+
+/// What the pages of a database show beside its contents.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Dashboards {
+    /// The acknowledged bugs.
+    pub known_issues: KnownIssues,
+}
+
+impl Dashboards {
+    /// Writes the page of each campaign beside a database, and returns their paths. That is `campaign.html`, or
+    /// `campaign-NAME.html` if there are several. If another database has a page of that name, the name of this one is added.
+    ///
+    /// # Errors
+    /// If the database cannot be read, or a page cannot be written.
+    pub fn write(&self, path: &Path) -> Result<Vec<PathBuf>> {
+        let file = Nights::open(path)?;
+        let campaigns = file.campaigns()?;
+        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+        let folder = folder.unwrap_or(Path::new("."));
+        let name = path
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
+        let is_of_another = |stem: &str| {
+            let there = Summary::read(&folder.join(format!("{stem}.json")));
+            there.is_some_and(|there| !there.is_of(&name, &campaigns))
+        };
+        let several = campaigns.len() > 1;
+        if several && !is_of_another("campaign") {
+            remove_stale(folder)?;
+        }
+        let mut pages = Vec::new();
+        for campaign in &campaigns {
+            let nights = file.of_campaign(Some(campaign))?;
+            let report = Report::of_nights(&file, folder, &nights, Selection::default(), &self.known_issues)?;
+            let mut places = Places::of(folder);
+            for night in &nights {
+                let name = &night.plan.header.night;
+                places.add(name, file.folders(campaign, name)?);
+            }
+            // It is to become the name of a file.
+            config::plain_name("campaign", campaign.clone())
+                .map_err(|failure| Failure::Input(format!("{}: {failure}", path.display())))?;
+            let mut stem = if several {
+                format!("campaign-{campaign}")
+            } else {
+                "campaign".to_owned()
+            };
+            if is_of_another(&stem) {
+                let file = path.file_stem().unwrap_or_default().to_string_lossy();
+                stem = format!("campaign-{file}-{campaign}");
+            }
+            let which = if several {
+                format!(" --campaign {campaign}")
+            } else {
+                String::new()
+            };
+            let told = Told {
+                failures: report.findings.sightings.as_deref().unwrap_or_default(),
+                report: &report,
+
+                nights: &nights,
+                places: &places,
+                is_alone: false,
+                file: Some(name.clone()),
+                part: None,
+                command: format!("splitbrain campaign status {}{which}", quoted(&name)),
+            };
+            pages.push(told.write(folder, &stem)?);
+        }
+        Ok(pages)
+    }
+}
+
+/// Removes the page from when the file had one campaign only: it would stay as it was. Without a summary nobody knows whose it is.
+fn remove_stale(folder: &Path) -> Result<()> {
+    let (page, summary) = (folder.join("campaign.html"), folder.join("campaign.json"));
+    let is_known = Summary::read(&summary).is_some();
+    for file in [&page, &summary] {
+        if is_known && file.is_file() {
+            fs::remove_file(file).map_err(|error| Failure::not_writable(file, &error))?;
+        }
+    }
+    Ok(())
+}
+
+/// The shapes of a failure, as far as anybody reads them.
+fn shapes(sighting: &Sighting) -> Vec<shown::Shape> {
+    // Runs of older versions told no shape: beside those nobody knows what is new.
+    let mut all = sighting.shapes.iter();
+    let has_known = all.any(|shape| shape.first_seen < sighting.last_seen);
+    let is_ongoing = has_known && sighting.state == State::Ongoing;
+    let is_new = |shape: &SeenShape| is_ongoing && shape.first_seen == sighting.last_seen;
+    let shape = |shape: &SeenShape| shown::Shape {
+        text: shape.shape.clone(),
+        count: shape.count,
+        is_new: is_new(shape),
+    };
+    // What is new is never left out.
+    let (new, known): (Vec<_>, Vec<_>) = sighting.shapes.iter().partition(|shape| is_new(shape));
+    known.into_iter().take(SHAPES_MAX).chain(new).map(shape).collect()
+}
+
+/// All that the page is made from.
+struct Told<'a> {
+    report: &'a Report,
+
+    nights: &'a [Night],
+    failures: &'a [Sighting],
+    places: &'a Places,
+    /// Whether no other night is known.
+    is_alone: bool,
+    part: Option<String>,
+    /// The name of the file of nights.
+    file: Option<String>,
+    command: String,
+}
+
+impl Told<'_> {
+    fn write(&self, folder: &Path, stem: &str) -> Result<PathBuf> {
+        let dashboard = self.dashboard(folder);
+        let page = folder.join(format!("{stem}.html"));
+        write_durably(&page, dashboard.page().as_bytes())?;
+        let summary = self.summary(&dashboard.campaign, format!("{stem}.html"));
+        let text = serde_json::to_string_pretty(&summary).expect("a summary is plain data") + "\n";
+        write_durably(&folder.join(format!("{stem}.json")), text.as_bytes())?;
+        Ok(page)
+    }
+
+    fn dashboard(&self, directory: &Path) -> Dashboard {
+        let mut dashboard = Dashboard::from(self.campaign());
+        dashboard.builds = self.report.build_lines();
+        dashboard.system_error = self.report.system_error();
+        // A campaign of many systems has too many for the top of the page.
+        dashboard.limits = match self.report.limits.len() {
+            0..=LIMITS_LISTED => Vec::from_iter(self.report.limits.iter().cloned()),
+            count => vec![format!(
+                "these runs have {count} limits, which the command below lists"
+            )],
+        };
+        for entry in &self.report.bugs {
+            let mut entry = entry.clone();
+            let run = entry
+                .run
+                .as_ref()
+                .map(|run| run.strip_prefix(directory).unwrap_or(run).to_owned());
+            let report = run
+                .as_ref()
+                .map(|run| run.join("report.html"))
+                .filter(|it| directory.join(it).is_file());
+            entry.set_run(run);
+            let mut bug = shown::Bug::default();
+            (bug.state, bug.headline, bug.details) =
+                (self.report.state_of(&entry), entry.headline(), entry.details());
+            (bug.id, bug.summary) = (entry.id.clone(), crate::output::shortened(&entry.summary));
+            bug.commands = entry.reproduce.iter().chain(&entry.bisect).cloned().collect();
+            bug.report = report.map(|it| it.display().to_string());
+            match entry.is_open() || entry.is_newly_fixed {
+                true => dashboard.bugs.push(bug),
+                false => dashboard.fixed.push(bug),
+            }
+        }
+        dashboard
+    }
+
+    fn campaign(&self) -> shown::Campaign {
+        let header = &self.report.findings.night.plan.header;
+
+        let hidden = self.nights.len().saturating_sub(shown::NIGHTS_MAX);
+        let names = TargetNames::of_plans(&Vec::from_iter(self.nights.iter().map(|night| &night.plan)));
+        let night = |(at, night): (usize, &Night)| match at < hidden {
+            true => shown::Night {
+                name: night.plan.header.night.clone(),
+                verdict: RunVerdict::Unknown,
+                units: Vec::new(),
+            },
+            false => units::night(night, &names[at], self.places),
+        };
+        let mut nights: Vec<shown::Night> = self.nights.iter().enumerate().map(night).collect();
+        for (night, of_bugs) in nights.iter_mut().zip(&self.report.bug_verdicts) {
+            night.verdict = night.verdict.max(*of_bugs);
+        }
+        shown::Campaign {
+            name: header.campaign.clone(),
+            part: self.part.clone(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            plan: header.hash.chars().take(16).collect(),
+            verdict: self.report.verdict(),
+            reason: self
+                .report
+                .unfinished
+                .clone()
+                .unwrap_or_else(|| news::reason(self.report)),
+            doubts: [self.report.doubts(), self.report.notes.clone()].concat(),
+            command: self.command.clone(),
+            nights,
+            failures: self.failures(),
+        }
+    }
+
+    /// What was seen of each failure, in the order in which it was told.
+    fn failures(&self) -> Vec<shown::Failure> {
+        let examples = units::examples(self.nights, self.places);
+        let failure = |sighting: &Sighting| {
+            let signature = &sighting.signature;
+            let (command, kept) = examples
+                .get(&signature.id)
+                .cloned()
+                .unwrap_or_else(units::no_example);
+            shown::Failure {
+                id: signature.id.clone(),
+                subject: signature.subject.clone(),
+                planted: sighting.planted,
+                read_mode: signature.read_mode.clone(),
+                model: signature.model.clone(),
+                anomaly: signature.anomaly.clone(),
+                shapes: shapes(sighting),
+                state: self.state(sighting.state),
+                first_seen: sighting.first_seen.clone(),
+                last_seen: sighting.last_seen.clone(),
+                count: sighting.count,
+                tonight: sighting.tonight.len() as u64,
+                per_hundred_runs: sighting.per_hundred_runs,
+                command,
+                kept,
+            }
+        };
+        self.failures.iter().map(failure).collect()
+    }
+
+    fn state(&self, state: State) -> shown::FailureState {
+        match state {
+            // Nobody can tell, where nothing is known of other nights.
+            _ if self.is_alone => shown::FailureState::Alone,
+            State::New => shown::FailureState::New,
+            State::Regressed => shown::FailureState::Regressed,
+            State::Ongoing => shown::FailureState::Ongoing,
+            State::Quiet { nights } => shown::FailureState::Quiet(nights),
+        }
+    }
+
+    fn summary(&self, campaign: &shown::Campaign, page: String) -> Summary {
+        let night = &self.report.findings.night;
+        let header = &night.plan.header;
+        let started = night
+            .records
+            .iter()
+            .flatten()
+            .map(|record| record.started.as_str());
+        let modes = night
+            .plan
+            .units
+            .iter()
+            .flat_map(|unit| unit.read_modes.iter().cloned());
+        let tonight = self
+            .failures
+            .iter()
+            .filter(|sighting| !sighting.tonight.is_empty());
+        Summary {
+            splitbrain: campaign.version.clone(),
+            campaign: header.campaign.clone(),
+            night: header.night.clone(),
+            started: started
+                .filter(|time| !time.is_empty())
+                .min()
+                .unwrap_or_default()
+                .to_owned(),
+            verdict: campaign.verdict,
+            reason: campaign.reason.clone(),
+            page,
+            subjects: night.subjects().into_iter().map(|subject| subject.name).collect(),
+            read_modes: modes.collect::<BTreeSet<_>>().into_iter().collect(),
+            signatures: tonight.map(|sighting| sighting.signature.id.clone()).collect(),
+            part: self.part.clone(),
+            file: self.file.clone(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,49 @@
+//! What was found of a night, for people in a terminal and for machines.
+
+mod junit;
+mod markdown;
+mod prometheus;
+mod text;
+
+pub use markdown::STEP_SUMMARY_MAX;
+
+pub use crate::compat::campaign::{junit, markdown, prometheus, text};
+
+use crate::campaign::execution::builds::Target;
+use crate::campaign::output::report::Report;
+use crate::campaign::output::summary::Findings;
+use crate::campaign::planning::plan::Unit;
+use crate::campaign::storage::record::Record;
+use crate::campaign::tracking::signature_history::Sighting;
+
+/// A unit in a line, without what it came to.
+pub(crate) fn title(unit: &Unit) -> String {
+    // The settings of a mutant come from its recipe.
+    let suffix = unit.mutant.is_none().then(|| Target::of(unit).suffix());
+    format!(
+        "{}{}: {}, seed {}",
+        unit.subject(),
+        suffix.unwrap_or_default(),
+        unit.conditions(),
+        unit.seed
+    )
+}
+
+/// How a violation is run again: by the folder of its run, where that is still there.
+fn again(findings: &Findings, record: &Record) -> String {
+    let run = record.run.as_ref().and_then(|run| {
+        let mut runs = findings.folders.iter().map(|folder| folder.join(run));
+        runs.find(|run| run.is_dir())
+    });
+    match run {
+        Some(run) => crate::rerun::repro(&run.display().to_string()),
+        None => record.command.clone(),
+    }
+}
+
+/// The signatures that no bug stands for: those of mutants and of unconfirmed findings.
+fn other_signatures(report: &Report) -> Vec<&Sighting> {
+    let all = report.findings.sightings.iter().flatten();
+    all.filter(|it| it.planted || it.signature.is_unconfirmed() || report.bugs.is_empty())
+        .collect()
+}

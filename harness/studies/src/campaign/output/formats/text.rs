@@ -1,0 +1,257 @@
+//! A night in the terminal.
+
+use splitbrain_reports::results::RunVerdict;
+
+use super::{again, other_signatures, title};
+use crate::campaign::output::report::Report;
+use crate::campaign::planning::plan::Unit;
+use crate::campaign::storage::record::Record;
+use crate::campaign::storage::results::{Subject, Tally};
+use crate::campaign::tracking::signature_history::Sighting;
+use crate::output::{self, Table, wrap};
+
+/// More runs without a verdict than this nobody reads in a terminal.
+const WITHOUT_VERDICT_MAX: usize = 20;
+
+/// The first titles of the table of planted bugs.
+const PLANTED: [&str; 4] = ["mutant", "runs", "missed", "caught"];
+
+impl Report {
+    /// The report for a terminal with this many columns.
+    #[must_use]
+    pub fn text(&self, width: usize) -> String {
+        let (findings, night) = (&self.findings, &self.findings.night);
+        let (header, all) = (&night.plan.header, night.tally());
+        let mut text = format!(
+            "{}  {}, campaign run {}: {} of {} finished\n",
+            self.system_error()
+                .map_or_else(|| output::run_badge(self.verdict()), output::error_badge),
+            header.campaign,
+            header.night,
+            all.finished(),
+            output::plural(all.units, "run")
+        );
+        text.extend(
+            self.build_lines()
+                .iter()
+                .map(|line| output::paragraph(&format!("build of {line}"), 0, width)),
+        );
+        text += &format!("\n{}", bugs(self, width));
+        let (planted, clean): (Vec<_>, Vec<_>) =
+            night.subjects().into_iter().partition(|subject| subject.planted);
+        let tables = [
+            (clean, ["system", "runs", "pass", "violation"]),
+            (planted, PLANTED),
+        ];
+        let tables = tables.into_iter().filter(|(subjects, _)| !subjects.is_empty());
+        let tables: Vec<String> = tables
+            .map(|(subjects, titles)| tallies(&subjects, titles).render(width))
+            .collect();
+        text += &tables.join("\n");
+        for doubt in self.doubts() {
+            text += &format!(
+                "\n{}",
+                output::paragraph(&format!("? {doubt}"), 0, width).trim_end()
+            );
+        }
+        for note in self.notes.iter().chain(&self.limits) {
+            text += &format!(
+                "\n{}",
+                output::paragraph(&format!("! {note}"), 0, width).trim_end()
+            );
+        }
+        for (unit, record) in night
+            .violations()
+            .filter(|(unit, record)| self.needs_listing(unit, record))
+        {
+            let said = wrap(
+                &format!("{}: {}", title(unit), record.reason),
+                width.saturating_sub(2),
+            );
+            text += &format!(
+                "\n✗ {}\n  {}",
+                said.replace('\n', "\n  "),
+                again(findings, record)
+            );
+        }
+        text += &without_verdict(self, width);
+        let sightings = other_signatures(self);
+        if !sightings.is_empty() {
+            text = format!("{}\n\n{}", text.trim_end(), signatures(&sightings, width));
+        }
+        text.trim_end().to_owned() + "\n"
+    }
+
+    /// Whether a run has something to report that the list of bugs does not: all but confirmed findings.
+    fn needs_listing(&self, unit: &Unit, record: &Record) -> bool {
+        !self.is_explained(&unit.id)
+            || record
+                .signatures
+                .iter()
+                .any(|it| it.is_warning() || it.is_unconfirmed())
+    }
+}
+
+fn bugs(report: &Report, width: usize) -> String {
+    let mut text = String::new();
+    for bug in report.current_bugs() {
+        let glyph = if bug.is_open() { "✗" } else { "✓" };
+        let headline = format!("{glyph} {} {}: {}", report.state_of(bug), bug.id, bug.headline());
+        text += &output::paragraph(&headline, 0, width);
+        if bug.is_open() {
+            text += &output::paragraph(&output::shortened(&bug.summary), 2, width);
+        }
+        text += &output::paragraph(&bug.details(), 2, width);
+        let commands = bug.reproduce.iter().chain(&bug.bisect).filter(|_| bug.is_open());
+        text.extend(commands.map(|command| format!("  {command}\n")));
+        text.push('\n');
+    }
+    text
+}
+
+/// Why runs have no verdict, which is what a night that is unknown leaves one to ask. A planted bug may well keep its cluster
+/// from doing enough: of those, only what the harness or the host failed is told.
+fn without_verdict(report: &Report, width: usize) -> String {
+    let mut text = String::new();
+    let mut left = 0;
+    let mut told = 0;
+    for (unit, record) in report.findings.night.units() {
+        let Some(record) = record.filter(|record| report.needs_listing(unit, record)) else {
+            continue;
+        };
+        let glyph = match record.verdict {
+            RunVerdict::HarnessError => "⊘",
+            RunVerdict::Unknown if unit.mutant.is_none() => "?",
+            RunVerdict::Pass if unit.mutant.is_none() && !record.signatures.is_empty() => "!",
+            _ => continue,
+        };
+        if told >= WITHOUT_VERDICT_MAX && record.failures().next().is_none() {
+            left += 1;
+            continue;
+        }
+        told += 1;
+        let said = format!("{}: {}", title(unit), record.reason);
+        let said = wrap(&said, width.saturating_sub(2));
+        text += &format!("\n{glyph} {}", said.replace('\n', "\n  "));
+    }
+    if left > 0 {
+        let left = output::plural(left, "more run");
+        text += &format!(
+            "\n? {left} without a verdict or with a warning; `campaign status --json` lists them all"
+        );
+    }
+    text
+}
+
+/// What became of the runs of some systems. A planted bug is planted to be caught: that is no violation, nor a pass otherwise.
+fn tallies(subjects: &[Subject], titles: [&str; 4]) -> Table {
+    let mut table = Table::new().text(titles[0]);
+    for title in titles[1..].iter().chain(&["unknown", "error", "not run"]) {
+        table = table.number(title);
+    }
+    for subject in subjects {
+        table.row(row(subject.name.clone(), &subject.tally));
+    }
+    table
+}
+
+fn row(name: String, tally: &Tally) -> Vec<String> {
+    let counts = [
+        tally.units,
+        tally.pass,
+        tally.violation,
+        tally.unknown,
+        tally.harness_error,
+        tally.not_run,
+    ];
+    std::iter::once(name)
+        .chain(counts.map(|count| count.to_string()))
+        .collect()
+}
+
+fn signatures(sightings: &[&Sighting], width: usize) -> String {
+    let mut table = Table::new()
+        .text("signature")
+        .text("state")
+        .text("first seen")
+        .optional()
+        .text("last seen")
+        .optional()
+        .number("runs")
+        .number("per 100")
+        .optional()
+        .text("failure");
+    for sighting in sightings {
+        let signature = &sighting.signature;
+        table.row(vec![
+            signature.id.clone(),
+            sighting.state.text(),
+            sighting.first_seen.clone(),
+            sighting.last_seen.clone(),
+            sighting.count.to_string(),
+            format!("{:.1}", sighting.per_hundred_runs),
+            signature.to_string(),
+        ]);
+    }
+    table.render(width)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::output::formats::text;
+    use crate::campaign::output::summary::Findings;
+    use crate::campaign::storage::results::Night;
+    use crate::campaign::synthetic;
+
+    #[test]
+    fn the_longest_names_of_the_nightly_campaign_fit_80_columns() {
+        let systems = splitbrain_systems::systems();
+        let nightly = systems
+            .iter()
+            .filter(|system| ["raft", "zab"].contains(&system.name()));
+        let mutants = nightly.flat_map(|system| {
+            (system.mutants().iter()).map(|mutant| format!("{}/{}", system.name(), mutant.name))
+        });
+        let tally = Tally {
+            units: 1000,
+            ..Tally::default()
+        };
+        let subjects: Vec<Subject> = mutants
+            .map(|name| Subject {
+                name,
+                planted: true,
+                tally,
+            })
+            .collect();
+        let text = tallies(&subjects, PLANTED).render(80);
+        assert_eq!(text.lines().count(), subjects.len() + 2, "{text}");
+    }
+
+    #[test]
+    fn it_says_why_runs_have_no_verdict_and_how_many_it_leaves_out() {
+        let plan = synthetic::plan("2026-01-31", 50);
+        let records = plan.units.iter().map(|unit| {
+            let mut record = synthetic::record(&plan, unit, RunVerdict::Unknown, "a");
+            record.reason = match unit.mutant {
+                Some(_) => "its own affair".to_owned(),
+                None => format!("too little of seed {}", unit.seed),
+            };
+            Some(record)
+        });
+        let records = records.collect();
+        let text = text(&Findings::of_night(Night { plan, records }, None), 200);
+        assert_eq!(
+            text.matches("too little of seed").count(),
+            WITHOUT_VERDICT_MAX,
+            "{text}"
+        );
+        assert!(
+            text.contains(
+                "? 5 more runs without a verdict or with a warning; `campaign status --json` lists them all"
+            ),
+            "{text}"
+        );
+        assert!(!text.contains("its own affair"), "{text}");
+    }
+}

@@ -1,0 +1,315 @@
+//! A bug as the reports present it.
+
+use std::path::{Component, Path, PathBuf};
+
+use serde::Serialize;
+use splitbrain_reports::build::Build;
+use splitbrain_reports::results::{RunVerdict, SystemError};
+
+use super::Directories;
+use crate::bugs::{FailureRate, Faults};
+use crate::campaign::tracking::known_issues::KnownIssue;
+use crate::campaign::tracking::{Bug, State, StoredRun};
+use crate::output::plural;
+use crate::rerun::{self, quoted};
+
+/// An element of `bugs` in the JSON output.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) struct Entry {
+    pub(crate) id: String,
+    pub(crate) state: State,
+    pub(crate) system: String,
+    /// The targets that have shown it, or their replacements.
+    pub(super) targets: Vec<String>,
+    /// Whether its system has several, so that the text must name them.
+    #[serde(skip)]
+    pub(super) names_targets: bool,
+    /// Its symptom.
+    pub(crate) title: String,
+    /// The other symptoms that count as the same bug.
+    variants: Vec<String>,
+    /// The finding of its first run.
+    pub(crate) summary: String,
+    pub(crate) faults: Faults,
+    /// Whether shrinking has shown that it needs all of them. Otherwise they are suspects.
+    pub(crate) shrunk: bool,
+    pub(crate) first_seen: String,
+    pub(crate) last_seen: String,
+    pub(crate) first_bad_build: Build,
+    pub(crate) last_good_build: Option<Build>,
+    /// Where a bisection starts if no good build is known.
+    #[serde(skip)]
+    previous_build: Option<Build>,
+    pub(crate) runs: u64,
+    pub(crate) failure_rate: FailureRate,
+    pub(crate) clean_replays: usize,
+    pub(crate) replays_needed: u32,
+    /// The evidence for its state, in a sentence.
+    pub(crate) status: String,
+    /// The directory of its example, if that is stored here.
+    pub(crate) run: Option<PathBuf>,
+    /// The text that selects it among the bugs of that run.
+    #[serde(skip)]
+    selector: String,
+    /// The command that runs its reproducer without that directory.
+    #[serde(skip)]
+    command: Option<String>,
+    pub(crate) reproduce: Option<String>,
+    pub(crate) bisect: Option<String>,
+    pub(crate) acknowledged: Option<KnownIssue>,
+    /// The units of this nightly run that showed it.
+    pub(crate) units: Vec<String>,
+    /// Whether it appeared, returned or spread after the baseline.
+    #[serde(skip)]
+    pub(crate) is_news: bool,
+    #[serde(skip)]
+    pub(crate) is_newly_fixed: bool,
+    /// Whether this nightly run showed it, or tested a build that has it.
+    #[serde(skip)]
+    pub(crate) is_present: bool,
+    /// Whether it is open, and this nightly run should have shown that it is present or fixed, but did neither.
+    #[serde(skip)]
+    pub(crate) is_undecided: bool,
+    /// Whether it has spread or regressed. That may be a second bug with the same symptom.
+    #[serde(skip)]
+    pub(crate) has_spread: bool,
+    /// Whether its known issue has expired, which makes it count as new.
+    #[serde(skip)]
+    pub(crate) has_expired: bool,
+    /// The verdict of a run that shows it.
+    #[serde(skip)]
+    pub(crate) verdict: RunVerdict,
+    #[serde(skip)]
+    pub(super) system_error: Option<SystemError>,
+}
+
+impl Entry {
+    pub(super) fn new(bug: &Bug, night: &str, baseline: Option<&str>, directories: &Directories) -> Self {
+        let run = bug.example.as_ref().and_then(|it| locate(it, directories));
+        let mut entry = Self {
+            id: bug.id.clone(),
+            state: bug.state,
+            system: bug.system.clone(),
+            targets: Vec::new(),
+            names_targets: false,
+            title: bug.identity.title(),
+            variants: bug.identity.variants.iter().map(ToString::to_string).collect(),
+            summary: bug.summary.clone(),
+            faults: bug.identity.faults.clone(),
+            shrunk: bug.identity.is_shrunk,
+            first_seen: bug.first_seen.clone(),
+            last_seen: bug.last_seen.clone(),
+            first_bad_build: bug.identity.first_bad_build.clone(),
+            last_good_build: bug.last_good_build.clone(),
+            previous_build: bug.previous_build.clone(),
+            runs: bug.runs,
+            failure_rate: bug.reproducers.first().map(|it| it.rate).unwrap_or_default(),
+            clean_replays: bug.clean_replays(),
+            replays_needed: bug.replays_needed(),
+            status: status(bug),
+            run: None,
+            command: bug.reproducers.iter().find_map(|it| it.command_line()),
+            selector: bug.selector.clone(),
+            reproduce: None,
+            bisect: None,
+            acknowledged: None,
+            units: bug.tonight.units.iter().cloned().collect(),
+            is_news: bug.is_open() && baseline.map_or(bug.changed == night, |it| bug.changed.as_str() > it),
+            is_newly_fixed: bug.state == State::Fixed && bug.fixed_on.as_deref() == Some(night),
+            is_present: bug.tonight.is_build_bad,
+            is_undecided: false,
+            has_spread: bug.state == State::Regressed || !bug.tonight.newly_failing.is_empty(),
+            has_expired: false,
+            verdict: bug.identity.symptom.verdict(),
+            system_error: bug.identity.symptom.system_error(),
+        };
+        entry.set_run(run);
+        entry
+    }
+
+    /// Sets the directory of its example, and the commands that name it.
+    pub(crate) fn set_run(&mut self, run: Option<PathBuf>) {
+        let path = run.as_ref().map(|it| it.display().to_string());
+        self.reproduce = path.as_deref().map(rerun::repro).or(self.command.clone());
+        let good = self
+            .last_good_build
+            .as_ref()
+            .or(self.previous_build.as_ref())
+            .filter(|it| self.state < State::Open && **it != Build::default());
+        self.bisect = path.zip(good).map(|(run, good)| {
+            let [good, bad] = match [good, &self.first_bad_build].map(revision) {
+                [Some(good), Some(bad)] if good != bad => [good, bad].map(quoted),
+                _ => ["GOOD", "BAD"].map(str::to_owned),
+            };
+            let (program, run) = (rerun::program(), quoted(&run));
+            format!(
+                "{program} bisect {run} --good {good} --bad {bad} --bug {} --build BUILD_COMMAND",
+                quoted(&self.selector)
+            )
+        });
+        self.run = run;
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.state <= State::Open
+    }
+
+    /// New and regressed bugs come first, then the newly fixed, the open and the acknowledged ones.
+    pub(super) fn rank(&self) -> (bool, bool, bool, State) {
+        let is_news = self.is_news && self.acknowledged.is_none();
+        (
+            !is_news,
+            !self.is_newly_fixed,
+            self.acknowledged.is_some() || !self.is_open(),
+            self.state,
+        )
+    }
+
+    pub(super) fn state_name(&self) -> &'static str {
+        match self.state {
+            State::New => "new",
+            State::Regressed => "regressed",
+            State::Open => "open",
+            State::Fixed => "fixed",
+            State::Quiet => "quiet",
+        }
+    }
+
+    /// The system, the symptom and the faults.
+    pub(crate) fn headline(&self) -> String {
+        let faults = Vec::from_iter(self.faults.iter().map(String::as_str));
+        match faults.is_empty() {
+            true => format!("{}, without faults: {}", self.system, self.title),
+            false => format!(
+                "{}, with {}: {}",
+                self.system,
+                faults.join(if self.shrunk { " and " } else { " or " }),
+                self.title
+            ),
+        }
+    }
+
+    /// Its first bad build, its status and its known issue.
+    pub(crate) fn details(&self) -> String {
+        let mut text = match self.first_bad_build == Build::default() {
+            true => format!("First seen on {}. {}", self.first_seen, self.status),
+            false => format!("First bad build: {}. {}", self.first_bad_build, self.status),
+        };
+        if self.names_targets && !self.targets.is_empty() {
+            text += &format!(" It is tracked on: {}.", self.targets.join("; "));
+        }
+        if self.is_open() && !self.variants.is_empty() {
+            text += &format!(" It also shows as: {}.", self.variants.join("; "));
+        }
+        if self.is_open() && !self.shrunk && !self.faults.is_empty() {
+            text += " It has not been shrunk, so its faults are only suspects.";
+        }
+        text.extend(
+            self.acknowledged
+                .iter()
+                .map(|it| format!(" Known issue: {}", it.link)),
+        );
+        text
+    }
+}
+
+fn locate(run: &StoredRun, directories: &Directories) -> Option<PathBuf> {
+    // A run is within the directory of its night, whatever the database says.
+    let is_inside = run.path.components().all(|it| matches!(it, Component::Normal(_)));
+    let mut paths = directories
+        .get(&run.night)
+        .filter(|_| is_inside)?
+        .iter()
+        .map(|it| it.join(&run.path));
+    paths.find(|path| Path::is_file(&path.join("test.json")))
+}
+
+/// The Git revision of a build: its label, or a commit ID or the only word in its version.
+fn revision(build: &Build) -> Option<&str> {
+    let version = build.version.as_deref().unwrap_or_default();
+    let words = version.split(|c: char| !c.is_ascii_alphanumeric());
+    let is_commit =
+        |word: &&str| (7..=40).contains(&word.len()) && word.bytes().all(|it| it.is_ascii_hexdigit());
+    // A date or a build number has only digits.
+    let bare = words
+        .clone()
+        .filter(is_commit)
+        .find(|word| word.contains(|c: char| c.is_ascii_alphabetic()));
+    let described = words.filter_map(|word| word.strip_prefix('g')).find(is_commit);
+    let tag = Some(version).filter(|it| it.split_whitespace().count() == 1);
+    build.label.as_deref().or(described).or(bare).or(tag)
+}
+
+fn status(bug: &Bug) -> String {
+    let (tonight, clean) = (&bug.tonight, bug.clean_replays() as u64);
+    let rate = bug.reproducers.first().map(|it| it.rate).filter(|it| it.runs > 0);
+    let rate = rate.map_or_else(
+        || "its failure rate is not measured".to_owned(),
+        |it| {
+            format!(
+                "its reproducer failed in {} of {}",
+                it.failed,
+                plural(it.runs.into(), "run")
+            )
+        },
+    );
+    let progress = format!(
+        "{clean} of the {} clean replays that a fix needs",
+        bug.replays_needed()
+    );
+    let is_conclusive = tonight.is_conclusive();
+    match (bug.state, &tonight.problem) {
+        (State::Fixed, _) if bug.has_lost_target() => format!(
+            "A target that showed it is no longer tested, and it has {} on the others; {rate} before.",
+            plural(clean, "clean replay")
+        ),
+        (State::Fixed, _) => format!(
+            "Fixed after {} on other builds; {rate} before.",
+            plural(clean, "clean replay")
+        ),
+        (State::Quiet, _) => format!("Not seen since {}, before builds were recorded.", bug.last_seen),
+        _ if !tonight.newly_failing.is_empty() => {
+            let tests = Vec::from_iter(tonight.newly_failing.iter().map(String::as_str));
+            format!(
+                "It now also fails a test that did not show it before: {}.",
+                tests.join("; ")
+            )
+        }
+        _ if tonight.runs > 0 => format!(
+            "Seen in {} of this campaign run; {rate}.",
+            plural(tonight.runs, "run")
+        ),
+        (_, Some(problem)) if !is_conclusive => format!("Its replays were inconclusive: {problem}"),
+        _ if tonight.is_build_bad => {
+            format!("Not seen in this campaign run, but this build has shown it; {rate}.")
+        }
+        _ if is_conclusive => format!("Not seen in this campaign run; it has {progress}."),
+        _ => format!(
+            "Last seen on {}, and not replayed: that needs a plan with its system, the database, and enough budget.",
+            bug.last_seen
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revision_is_read_from_the_version() {
+        for (version, expected) in [
+            ("1.4.0-7-g1234567", Some("1234567")),
+            (
+                "etcd Version: 3.5.1\nbuilt 20260131\nGit SHA: e8732fb5f",
+                Some("e8732fb5f"),
+            ),
+            ("v1.4.0", Some("v1.4.0")),
+            ("store 1.4.0", None),
+        ] {
+            let mut build = Build::default();
+            build.version = Some(version.to_owned());
+            assert_eq!(revision(&build), expected);
+        }
+    }
+}

@@ -1,0 +1,294 @@
+//! All that is told of a night, in whatever form.
+
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use splitbrain_reports::results::RunVerdict;
+
+use crate::campaign::execution::builds::Target;
+use crate::campaign::planning::plan::Unit;
+use crate::campaign::storage::record::Record;
+use crate::campaign::storage::results::{Night, Subject, Tally};
+use crate::campaign::tracking::signature_history::{Sighting, State, sightings};
+use crate::failure::{Failure, Result};
+
+/// What makes a command fail, beside a failure of the host, which always does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum FailOn {
+    /// Bugs that appeared, returned or spread to another test since the baseline
+    New,
+    /// Any violation
+    Violation,
+    /// Any result other than a pass
+    #[default]
+    Unknown,
+}
+
+/// A night, and what the nights before say about it.
+#[derive(Clone, Debug)]
+pub struct Findings {
+    /// The night.
+    pub night: Night,
+    /// Where the runs of the night may be: the folders from which theirs are told.
+    pub folders: Vec<PathBuf>,
+    /// What was seen of each failure, where other nights are known.
+    pub sightings: Option<Vec<Sighting>>,
+    /// The confirmed findings of clean systems that the baseline does not know; none where there is no baseline.
+    pub new: Option<Vec<String>>,
+}
+
+/// The same as data.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct Told<'a> {
+    campaign: &'a str,
+    night: &'a str,
+    plan: &'a str,
+    verdict: &'static str,
+    doubts: Vec<String>,
+    tally: Tally,
+    subjects: Vec<Subject>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    signatures: Option<&'a [Sighting]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    new: Option<&'a [String]>,
+    units: Vec<ToldUnit<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct ToldUnit<'a> {
+    #[serde(flatten)]
+    unit: &'a Unit,
+    target: String,
+    /// `not-run` where there is no result.
+    verdict: &'static str,
+    result: Option<&'a Record>,
+}
+
+impl Findings {
+    /// Of a night alone, and its folder where it is known.
+    #[must_use]
+    pub fn of_night(night: Night, folder: Option<&Path>) -> Self {
+        Self {
+            night,
+            folders: folder.map(Path::to_owned).into_iter().collect(),
+            sightings: None,
+            new: None,
+        }
+    }
+
+    /// The results of the nightly run with this name, or of the last one, among all of a campaign, oldest first. A signature
+    /// is new relative to the `baseline`, or else to all earlier runs.
+    pub(crate) fn among(nights: &[Night], night: Option<&str>, baseline: Option<&str>) -> Result<Self> {
+        let names: Vec<String> = nights
+            .iter()
+            .map(|night| night.plan.header.night.clone())
+            .collect();
+        let place = |name: &str| {
+            crate::names::find("night", name, &names, |known| known)?;
+            Ok::<_, Failure>(names.iter().position(|known| known == name).unwrap_or_default())
+        };
+        let at = match night {
+            Some(name) => place(name)?,
+            None => nights.len() - 1,
+        };
+        let baseline = baseline.map(place).transpose()?;
+        if let Some(baseline) = baseline.filter(|baseline| *baseline >= at) {
+            return Err(Failure::Usage(format!(
+                "the baseline {} is not earlier than {}",
+                names[baseline], names[at]
+            )));
+        }
+        let sightings = sightings(&nights[..=at]);
+        let is_new = |sighting: &&Sighting| match baseline {
+            // What came back after quiet nights may well be another bug of the same kind.
+            Some(baseline) => sighting.first_seen > names[baseline] || sighting.state == State::Regressed,
+            None => matches!(sighting.state, State::New | State::Regressed),
+        };
+        let night = nights[at].clone();
+        let clean: Vec<&str> = night
+            .clean_records()
+            .flat_map(|(_, record)| record.failures())
+            .filter(|signature| !signature.is_unconfirmed())
+            .map(|signature| signature.id.as_str())
+            .collect();
+        let tonight = sightings
+            .iter()
+            .filter(|sighting| clean.contains(&sighting.signature.id.as_str()));
+        let new = tonight
+            .filter(is_new)
+            .map(|sighting| sighting.signature.id.clone())
+            .collect();
+        Ok(Self {
+            new: Some(new),
+            sightings: Some(sightings),
+            folders: Vec::new(),
+            night,
+        })
+    }
+
+    /// The night's verdict.
+    #[must_use]
+    pub fn verdict(&self) -> RunVerdict {
+        self.night.verdict()
+    }
+
+    pub(crate) fn data(&self, verdict: RunVerdict, doubts: Vec<String>) -> impl Serialize {
+        let header = &self.night.plan.header;
+        let units = self.night.units().map(|(unit, result)| ToldUnit {
+            unit,
+            target: Target::of(unit).name(unit.product()),
+            verdict: result.map_or("not-run", |record| verdict_name(record.verdict)),
+            result,
+        });
+        Told {
+            campaign: &header.campaign,
+            night: &header.night,
+            plan: &header.hash,
+            verdict: verdict_name(verdict),
+            doubts,
+            tally: self.night.tally(),
+            subjects: self.night.subjects(),
+            signatures: self.sightings.as_deref(),
+            new: self.new.as_deref(),
+            units: units.collect(),
+        }
+    }
+}
+
+/// A verdict by the name that automation relies on.
+pub(crate) fn verdict_name(verdict: RunVerdict) -> &'static str {
+    match verdict {
+        RunVerdict::Pass => "pass",
+        RunVerdict::Violation => "violation",
+        RunVerdict::Unknown => "unknown",
+        RunVerdict::HarnessError => "harness-error",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::synthetic;
+    use crate::exit::Exit;
+
+    /// A night whose clean units show these failures, one each, and pass otherwise.
+    fn night(date: &str, shapes: &[&str]) -> Night {
+        let plan = synthetic::plan(date, 8);
+        let mut shapes = shapes.iter();
+        let records = plan.units.iter().map(|unit| {
+            let shape = if unit.mutant.is_some() {
+                Some(&"planted")
+            } else {
+                shapes.next()
+            };
+            let verdict = if shape.is_some() {
+                RunVerdict::Violation
+            } else {
+                RunVerdict::Pass
+            };
+            Some(synthetic::record(&plan, unit, verdict, shape.unwrap_or(&"")))
+        });
+        let records = records.collect();
+        Night { plan, records }
+    }
+
+    fn exit(nights: &[Night], baseline: Option<&str>, fail_on: FailOn) -> Exit {
+        Findings::of_nights(nights.to_vec(), None, baseline)
+            .unwrap()
+            .exit(fail_on)
+            .unwrap()
+    }
+
+    #[test]
+    fn what_is_new_is_told_against_the_baseline() {
+        let known = [
+            night("2026-01-29", &["a"]),
+            night("2026-01-30", &["a", "b"]),
+            night("2026-01-31", &["b", "a"]),
+        ];
+        assert_eq!(exit(&known, None, FailOn::New), Exit::Pass);
+        assert_eq!(exit(&known, Some("2026-01-30"), FailOn::New), Exit::Pass);
+        assert_eq!(exit(&known, Some("2026-01-29"), FailOn::New), Exit::Violation);
+        assert_eq!(exit(&known, None, FailOn::Violation), Exit::Violation);
+        let new = [night("2026-01-30", &["a"]), night("2026-01-31", &["a", "c"])];
+        assert_eq!(exit(&new, None, FailOn::New), Exit::Violation);
+        // A planted bug that shows itself for the first time is no new violation.
+        let planted = [night("2026-01-31", &[])];
+        assert_eq!(exit(&planted, None, FailOn::New), Exit::Pass);
+        assert_eq!(exit(&planted, None, FailOn::Unknown), Exit::Pass);
+    }
+
+    #[test]
+    fn what_comes_back_after_quiet_nights_is_new_whatever_the_baseline_knows() {
+        let quiet = |date| night(date, &["b"]);
+        let nights = [
+            night("2026-01-27", &["a", "b"]),
+            quiet("2026-01-28"),
+            quiet("2026-01-29"),
+            quiet("2026-01-30"),
+            night("2026-01-31", &["a", "b"]),
+        ];
+        for baseline in [None, Some("2026-01-27"), Some("2026-01-30")] {
+            assert_eq!(exit(&nights, baseline, FailOn::New), Exit::Violation);
+            assert_eq!(
+                exit(
+                    &nights[..4],
+                    baseline.filter(|night| *night < "2026-01-30"),
+                    FailOn::New
+                ),
+                Exit::Pass
+            );
+        }
+    }
+
+    #[test]
+    fn a_failure_of_the_host_and_a_violation_without_signature_always_count() {
+        let mut failed = night("2026-01-31", &[]);
+        let unit = failed.plan.units[0].clone();
+        let record = |verdict| {
+            Some(synthetic::record(
+                &synthetic::plan("2026-01-31", 8),
+                &unit,
+                verdict,
+                "a",
+            ))
+        };
+        failed.records[0] = record(RunVerdict::HarnessError);
+        assert_eq!(exit(&[failed.clone()], None, FailOn::New), Exit::Host);
+        assert_eq!(exit(&[failed.clone()], None, FailOn::Violation), Exit::Host);
+        failed.records[0] = record(RunVerdict::Violation);
+        failed.records[0].as_mut().unwrap().signatures.clear();
+        assert_eq!(exit(&[failed], None, FailOn::New), Exit::Violation);
+    }
+
+    #[test]
+    fn a_night_on_which_nothing_was_run_never_passes() {
+        let mut dead = night("2026-01-31", &[]);
+        dead.records.fill(None);
+        for fail_on in [FailOn::New, FailOn::Violation, FailOn::Unknown] {
+            assert_eq!(exit(&[dead.clone()], None, fail_on), Exit::Unknown, "{fail_on:?}");
+        }
+    }
+
+    #[test]
+    fn nights_that_are_not_there_are_refused() {
+        let nights = [night("2026-01-30", &[]), night("2026-01-31", &[])];
+        let refused = |night, baseline| {
+            Findings::of_nights(nights.to_vec(), night, baseline)
+                .unwrap_err()
+                .to_string()
+        };
+        assert!(refused(Some("2026-01-13"), None).contains("unknown night"));
+        assert!(refused(None, Some("2026-01-31")).contains("is not earlier"));
+        let alone = Findings::of_night(nights[0].clone(), None);
+        assert!(
+            alone
+                .exit(FailOn::New)
+                .unwrap_err()
+                .to_string()
+                .contains("campaign merge")
+        );
+    }
+}

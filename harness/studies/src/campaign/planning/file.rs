@@ -1,0 +1,376 @@
+//! The campaign as a person writes it, in TOML.
+//!
+//! ```toml
+//! name = "nightly"
+//! budget = "6h"
+//!
+//! [[matrix]]
+//! systems = ["raft", "zab"]
+//! nemeses = [["partition"], ["partition", "kill"]]
+//! nodes = [3, 5]
+//! first-seed = 1
+//! repeats = 20
+//! time-limit = "30s"
+//! ```
+//!
+//! A matrix is the product of its lists. Several matrices are planned one after the other, and a unit that is in two of
+//! them runs once.
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
+
+use crate::campaign::planning::fields;
+use crate::campaign::planning::hunts::Searches;
+use crate::catalog;
+use crate::config;
+use crate::failure::{Failure, Result};
+use crate::options::{RunOptions, TestOptions};
+use crate::units::{Span, Timing};
+
+/// The whole file.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+pub struct CampaignFile {
+    /// The campaign's name. Nights of one name are compared.
+    pub name: String,
+    /// How long all its runs may take together on one machine; without it they take as long as they do.
+    #[serde(default)]
+    pub budget: Option<Span>,
+    /// What the campaign must reach to pass.
+    #[serde(default)]
+    pub thresholds: Thresholds,
+    /// What to run.
+    #[serde(default)]
+    pub matrix: Vec<Matrix>,
+    /// Searches for unknown bugs.
+    #[serde(default)]
+    pub hunt: Vec<Searches>,
+}
+
+/// What a campaign must reach to pass. A violation is one whatever these say.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
+pub struct Thresholds {
+    /// How many of a hundred finished runs of systems without a planted bug may be without a verdict [default: 0].
+    pub unknown_percent_max: u8,
+    /// How many of a hundred units must have been run [default: 100].
+    pub finished_percent_min: u8,
+    /// In how many of a hundred runs each planted bug must be caught. Without it: once in the campaign.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caught_percent_min: Option<u8>,
+}
+
+impl Thresholds {
+    /// Refuses what is no part of a hundred: nothing could ever reach it, or nothing ever miss it.
+    fn check(self) -> Result<()> {
+        let percents = [
+            ("unknown-percent-max", Some(self.unknown_percent_max)),
+            ("finished-percent-min", Some(self.finished_percent_min)),
+            ("caught-percent-min", self.caught_percent_min),
+        ];
+        match percents
+            .iter()
+            .find(|(_, percent)| percent.is_some_and(|percent| percent > 100))
+        {
+            Some((name, _)) => Err(Failure::Usage(format!(
+                "the threshold `{name}` is more than 100 percent; use a value from 0 to 100"
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Default for Thresholds {
+    fn default() -> Self {
+        Self {
+            unknown_percent_max: 0,
+            finished_percent_min: 100,
+            caught_percent_min: None,
+        }
+    }
+}
+
+/// One product of lists. An empty list is as good as none: the default of `run` stands, except that a matrix must say its
+/// systems and its seeds.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", default, remote = "Self")]
+pub struct Matrix {
+    /// Systems, or planted bugs: `raft`, `raft/commit-older-term`.
+    pub systems: Vec<String>,
+    /// The read modes of each run, together: one cluster under one schedule serves them all.
+    pub read_modes: Vec<String>,
+    /// Workloads.
+    pub workloads: Vec<String>,
+    /// Sets of kinds of fault; `[]` is a run without faults. A planted bug for which none are said is run by its own
+    /// recipe.
+    pub nemeses: Option<Vec<Vec<String>>>,
+    /// Numbers of voters.
+    pub nodes: Vec<u16>,
+    /// Numbers of observers.
+    pub observers: Vec<u16>,
+    /// When faults strike.
+    pub(crate) timing: Vec<Timing>,
+    /// The seeds.
+    pub seeds: Vec<u64>,
+    /// In place of `seeds`: the first of them, and
+    pub first_seed: Option<u64>,
+    /// how many.
+    pub repeats: Option<u64>,
+    /// How long load runs in each run.
+    pub time_limit: Option<Span>,
+    /// The options of release 6a9949f in the table `run`.
+    #[serde(skip)]
+    pub run: RunOptions,
+    /// That table as it was read. `options` includes later changes to `run`.
+    #[serde(rename = "run")]
+    pub(crate) table: TestOptions,
+}
+
+/// Options of `run` that a campaign says elsewhere, or that would make a plan depend on more than itself.
+const ELSEWHERE: &[(&str, &str)] = &[
+    ("system", "name it in `systems`"),
+    ("mutant", "name it in `systems`, as SYSTEM/NAME"),
+    ("read-mode", "write `read-modes`"),
+    ("workload", "write `workloads`"),
+    ("nemesis", "write `nemeses`"),
+    ("nodes", "write `nodes` in the matrix"),
+    ("observers", "write `observers` in the matrix"),
+    ("timing", "write `timing` in the matrix"),
+    ("seed", "write `seeds`, or `first-seed` and `repeats`"),
+    ("time-limit", "write `time-limit` in the matrix"),
+    (
+        "schedule",
+        "a plan cannot depend on a schedule file; use `nemeses`",
+    ),
+    ("sights", "coverage is recorded by a [[hunt]]"),
+    ("coverage", "coverage is recorded by a [[hunt]]"),
+    ("build", "give --build to `campaign nightly` or `campaign run`"),
+    ("name", "the campaign names its runs"),
+    ("store", "runs are stored in the campaign directory"),
+];
+
+impl CampaignFile {
+    /// Gives every matrix this speed, if there is one, instead of its own.
+    #[must_use]
+    pub fn with_speed(mut self, speed: Option<config::Speed>) -> Self {
+        for matrix in &mut self.matrix {
+            matrix.table.speed = speed.or(matrix.table.speed);
+        }
+        self
+    }
+
+    /// Reads a file.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if it cannot be read or is no campaign, with the line, and the nearest known key for one that is
+    /// unknown.
+    pub fn read(path: &Path) -> Result<Self> {
+        let fail = |error: &dyn std::fmt::Display| {
+            Failure::Usage(format!("cannot use the campaign {}: {error}", path.display()))
+        };
+        let text = input_file::read(path, CONFIG_MIB_MAX).map_err(|error| fail(&error))?;
+        let mut file = Self::parse(&text).map_err(|failure| fail(&failure))?;
+        // A file that describes a system is named from where this one is.
+        let folder = path.parent().unwrap_or(Path::new(""));
+        let of_matrices = file.matrix.iter_mut().flat_map(|matrix| &mut matrix.systems);
+        let of_searches = file.hunt.iter_mut().flat_map(|searches| &mut searches.systems);
+        for system in of_matrices.chain(of_searches) {
+            if catalog::names_a_file(system) {
+                *system = folder.join(&*system).display().to_string();
+            }
+        }
+        Ok(file)
+    }
+
+    /// The name in a file that may be invalid otherwise.
+    #[must_use]
+    pub fn name_in(path: &Path) -> Option<String> {
+        let text = input_file::read(path, CONFIG_MIB_MAX).ok()?;
+        let name = |line: &str| {
+            Some(
+                line.parse::<toml::Table>()
+                    .ok()?
+                    .get("name")?
+                    .as_str()?
+                    .to_owned(),
+            )
+        };
+        config::plain_name("campaign", text.lines().find_map(name)?).ok()
+    }
+
+    /// The campaign in a text.
+    ///
+    /// # Errors
+    /// As [`Self::read`].
+    pub fn parse(text: &str) -> Result<Self> {
+        let usage = |error: toml::de::Error| Failure::Usage(error.to_string().trim_end().to_owned());
+        let table: toml::Table = text.parse().map_err(usage)?;
+        let file: Self = toml::from_str(text).map_err(|error| match unknown_key(&table) {
+            Some(unknown) => Failure::Usage(format!("{}{unknown}", line_of(text, &error))),
+            None => usage(error),
+        })?;
+        for matrix in tables(&table, "matrix") {
+            said_elsewhere(matrix)?;
+        }
+        config::plain_name("campaign", file.name.clone())?;
+        file.thresholds.check()?;
+        Ok(file)
+    }
+}
+
+/// The tables of this name: `[[matrix]]`.
+fn tables<'a>(table: &'a toml::Table, name: &str) -> impl Iterator<Item = &'a toml::Table> {
+    let tables = table.get(name).and_then(toml::Value::as_array);
+    tables.into_iter().flatten().filter_map(toml::Value::as_table)
+}
+
+/// The first unknown key, wherever it is.
+fn unknown_key(table: &toml::Table) -> Option<Failure> {
+    let thresholds = table.get("thresholds").and_then(toml::Value::as_table);
+    // `control` is a hidden option.
+    let elsewhere: Vec<&str> = ELSEWHERE
+        .iter()
+        .map(|(name, _)| *name)
+        .chain(["control"])
+        .collect();
+    let in_matrix = |matrix: &toml::Table| {
+        let run = matrix
+            .get("run")
+            .and_then(toml::Value::as_table)
+            .cloned()
+            .unwrap_or_default();
+
+        fields::unknown_key::<Matrix>("a matrix", matrix, &[])
+            .or_else(|| fields::unknown_key::<TestOptions>("a matrix's run", &run, &elsewhere))
+    };
+    fields::unknown_key::<CampaignFile>("a campaign", table, &[])
+        .or_else(|| fields::unknown_key::<Thresholds>("thresholds", thresholds?, &[]))
+        .or_else(|| tables(table, "matrix").find_map(in_matrix))
+        .or_else(|| {
+            let mut searches = tables(table, "hunt");
+            searches.find_map(|searches| fields::unknown_key::<Searches>("a hunt", searches, &[]))
+        })
+}
+
+/// `line 3: `, where it is known.
+fn line_of(text: &str, error: &toml::de::Error) -> String {
+    error.span().map_or_else(String::new, |span| {
+        let before = &text.as_bytes()[..span.start.min(text.len())];
+        let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
+        format!("line {line}: ")
+    })
+}
+
+fn said_elsewhere(matrix: &toml::Table) -> Result<()> {
+    let Some(run) = matrix.get("run").and_then(toml::Value::as_table) else {
+        return Ok(());
+    };
+    match ELSEWHERE.iter().find(|(name, _)| run.contains_key(*name)) {
+        Some((name, mend)) => Err(Failure::Usage(format!(
+            "`{name}` is not allowed in a matrix's run: {mend}"
+        ))),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refused(text: &str) -> String {
+        CampaignFile::parse(text).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn each_matrix_has_its_own_options() {
+        let text = "name = 'x'\n[[matrix]]\n[[matrix]]\nrun = { writes-avoid-faults = true, keys = 2 }";
+        let matrices = CampaignFile::parse(text).unwrap().matrix;
+        let options = |matrix: &Matrix| (matrix.options().writes_avoid_faults, matrix.run.keys);
+        assert_eq!(options(&matrices[0]), (None, None));
+        assert_eq!(options(&matrices[1]), (Some(true), Some(2)));
+        assert!(refused(&text.replace("true", "3")).contains("line 4"));
+        assert!(refused(&text.replace("keys", "kyes")).contains("`kyes`"));
+    }
+
+    #[test]
+    fn an_unknown_key_is_named_with_its_line_and_the_nearest_known_one() {
+        let cases = [
+            (
+                "name = \"x\"\nbugdet = \"1h\"",
+                "line 2",
+                "`bugdet`; did you mean `budget`?",
+            ),
+            (
+                "name = \"x\"\n[[matrix]]\nsystms = [\"raft\"]",
+                "line 3",
+                "key of a matrix `systms`; did you mean `systems`?",
+            ),
+            (
+                "name = \"x\"\n[thresholds]\nunknown-percent = 3",
+                "line 3",
+                "key of thresholds `unknown-percent`; did you mean `unknown-percent-max`?",
+            ),
+            (
+                "name = \"x\"\n[[matrix]]\n[matrix.run]\nrat = 3.0",
+                "line 4",
+                "key of a matrix's run `rat`; did you mean `rate`?",
+            ),
+        ];
+        for (text, line, hint) in cases {
+            let message = refused(text);
+            assert!(
+                message.contains(line) && message.contains(hint),
+                "{text}: {message}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_is_said_elsewhere_is_refused_with_the_place() {
+        for (name, mend) in ELSEWHERE {
+            let value = if *name == "read-mode" || *name == "nemesis" {
+                "[\"x\"]"
+            } else if ["nodes", "observers", "seed"].contains(name) {
+                "3"
+            } else if *name == "timing" {
+                "\"targeted\""
+            } else if ["sights", "coverage"].contains(name) {
+                "true"
+            } else {
+                "\"3s\""
+            };
+            let message = refused(&format!(
+                "name = \"x\"\n[[matrix]]\n[matrix.run]\n{name} = {value}"
+            ));
+            assert!(message.contains(mend), "{name}: {message}");
+        }
+    }
+
+    #[test]
+    fn wrong_values_are_refused_with_their_line() {
+        let cases = [
+            ("name = \"x\"\nbudget = \"soon\"", "line 2"),
+            ("name = \"../x\"", "cannot name a campaign"),
+            ("name = ", "line 1"),
+            (
+                "name = \"x\"\n[thresholds]\nunknown-percent-max = 101",
+                "`unknown-percent-max` is more than 100",
+            ),
+            (
+                "name = \"x\"\n[thresholds]\nfinished-percent-min = 200",
+                "from 0 to 100",
+            ),
+            (
+                "name = \"x\"\n[thresholds]\ncaught-percent-min = 101",
+                "`caught-percent-min` is more than 100",
+            ),
+            ("budget = \"3m\"", "missing field `name`"),
+        ];
+        for (text, expected) in cases {
+            let message = refused(text);
+            assert!(message.contains(expected), "{text}: {message}");
+        }
+    }
+}

@@ -1,0 +1,386 @@
+//! From a matrix to its units.
+
+use clap::{Args as _, Command, FromArgMatches as _};
+use splitbrain_systems::{MutantInfo, Venue};
+
+use crate::campaign::planning::file::Matrix;
+use crate::campaign::planning::plan::{UNITS_MAX, Unit};
+use crate::campaign::planning::planned_file::PlannedFile;
+use crate::catalog;
+use crate::config;
+use crate::failure::{Failure, Result};
+use crate::options::TestOptions;
+use crate::rerun;
+use crate::test_file::Test;
+
+/// How faults are said to be none.
+const NO_NEMESIS: &str = "none";
+
+/// The units of a matrix, each with the number of its seed among the seeds.
+pub(crate) fn units(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<(usize, Unit)>> {
+    if matrix.systems.is_empty() {
+        return Err(Failure::Usage(
+            "it has no units: it names no `systems`".to_owned(),
+        ));
+    }
+    let seeds = seeds(matrix, first_seed)?;
+    let mut units = Vec::new();
+    for options in cells(matrix)? {
+        // The seed decides when faults strike, not whether the options go together.
+        let seeded = TestOptions {
+            seed: seeds.first().copied(),
+            ..options.clone()
+        };
+        let test = config::configure(seeded)?;
+        crate::system_files::warn_of_inline_key(&test);
+        let own = test.spec();
+        let described_by = own
+            .and_then(|own| own.path())
+            .map(PlannedFile::read)
+            .transpose()?;
+        let all_read_modes = options.read_mode.is_empty();
+        let of_cell = seeds
+            .iter()
+            .map(|seed| unit(&test, described_by.as_ref(), all_read_modes, *seed));
+        units.extend(of_cell.enumerate());
+    }
+    Ok(units)
+}
+
+/// How many units a matrix has, of which some may be the same.
+pub(crate) fn count(matrix: &Matrix, first_seed: Option<u64>) -> Result<usize> {
+    let seeds = seeds(matrix, first_seed)?;
+    // Counted without being built: a few short lists can multiply to more cells than fit in memory.
+    let lists = [
+        matrix.workloads.len(),
+        matrix.nodes.len(),
+        matrix.observers.len(),
+        matrix.timing.len(),
+    ];
+    let lists = lists.map(|length| length.max(1));
+    let factors = [matrix.systems.len(), matrix.nemeses.as_ref().map_or(1, Vec::len)];
+    Ok((lists.into_iter().chain(factors)).fold(seeds.len(), usize::saturating_mul))
+}
+
+fn seeds(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<u64>> {
+    let usage = |text: &str| Err(Failure::Usage(text.to_owned()));
+    let counted = matrix.first_seed.is_some() || matrix.repeats.is_some();
+    match (matrix.seeds.is_empty(), counted) {
+        (false, true) => usage("`seeds` and `first-seed` with `repeats` both set the seeds; use one of them"),
+        (false, false) => Ok(matrix.seeds.clone()),
+        (true, _) => {
+            let first = first_seed.or(matrix.first_seed).unwrap_or(1);
+            match (
+                matrix.repeats.unwrap_or(1),
+                matrix.repeats.unwrap_or(1).checked_add(first),
+            ) {
+                (0, _) => usage("it has no units: `repeats` is 0"),
+                (_, None) => usage("the seeds overflow; lower `first-seed`"),
+                (repeats, _) if repeats > UNITS_MAX as u64 => Err(Failure::Usage(format!(
+                    "it has more than {UNITS_MAX} units: `repeats` is {repeats}; lower `repeats`, or split the campaign"
+                ))),
+                (_, Some(end)) => Ok((first..end).collect()),
+            }
+        }
+    }
+}
+
+/// The options of each cell.
+fn cells(matrix: &Matrix) -> Result<Vec<TestOptions>> {
+    let mut cells = Vec::new();
+    for subject in &matrix.systems {
+        let of_subject = of_subject(matrix, subject)?;
+        for options in of_subject {
+            for workload in choices(&matrix.workloads) {
+                for nodes in choices(&matrix.nodes) {
+                    for observers in choices(&matrix.observers) {
+                        cells.push(TestOptions {
+                            workload: workload.clone().or_else(|| options.workload.clone()),
+                            nodes: nodes.or(options.nodes),
+                            observers: observers.or(options.observers),
+                            ..options.clone()
+                        });
+                    }
+                }
+            }
+        }
+    }
+    Ok(cells)
+}
+
+/// The options of a system or a planted bug, with the faults and their timing.
+fn of_subject(matrix: &Matrix, subject: &str) -> Result<Vec<TestOptions>> {
+    let (system, info) = catalog::subject(subject)?;
+    let base = TestOptions {
+        system: Some(catalog::reference(system)),
+        mutant: info.map(|_| subject.to_owned()),
+        read_mode: matrix.read_modes.clone(),
+        time_limit: matrix.time_limit,
+        ..TestOptions::default()
+    };
+    let (nemeses, lower) = match (&matrix.nemeses, info) {
+        (Some(nemeses), _) => (nemeses.clone(), matrix.options()),
+        (None, Some(info)) if info.venue == Venue::Simulator => {
+            return Err(Failure::Usage(format!(
+                "the recipe of {subject} is for the simulator, which campaigns do not run; set `nemeses` for it"
+            )));
+        }
+        (None, Some(info)) => (vec![faults_of(info)], matrix.options().or(recipe(info)?)),
+        (None, None) => (vec![Vec::new()], matrix.options()),
+    };
+    let base = base.or(lower);
+    let mut all = Vec::new();
+    for nemesis in nemeses {
+        for timing in choices(&matrix.timing) {
+            // A run without faults has no timing of faults, and is the same run in both.
+            let has_faults = !nemesis.is_empty() && nemesis != [NO_NEMESIS];
+            all.push(TestOptions {
+                nemesis: nemesis.clone(),
+                timing: timing.filter(|_| has_faults),
+                ..base.clone()
+            });
+        }
+    }
+    Ok(all)
+}
+
+/// Each of a list; of an empty one the default.
+fn choices<T: Clone>(list: &[T]) -> Vec<Option<T>> {
+    if list.is_empty() {
+        vec![None]
+    } else {
+        list.iter().cloned().map(Some).collect()
+    }
+}
+
+fn faults_of(info: &MutantInfo) -> Vec<String> {
+    info.nemesis.split(',').map(str::to_owned).collect()
+}
+
+/// The options of `run` that the recipe of a planted bug adds. Variables of the environment are no part of it.
+fn recipe(info: &MutantInfo) -> Result<TestOptions> {
+    let command = TestOptions::augment_args(Command::new("recipe").no_binary_name(true));
+    let command = command.mut_args(|argument| argument.env(None::<&'static str>));
+    let broken = |error: clap::Error| Failure::Usage(format!("the recipe of {}: {error}", info.name));
+    let matches = command.try_get_matches_from(info.args).map_err(broken)?;
+    TestOptions::from_arg_matches(&matches).map_err(broken)
+}
+
+/// The unit that runs a test with another seed.
+fn unit(test: &Test, described_by: Option<&PlannedFile>, all_read_modes: bool, seed: u64) -> Unit {
+    // The id includes the time limit also if the run derives its own, as the ids in released databases do. That of the
+    // default schedule depends on the seed, which a cell must not.
+    let mut with_limit = test.clone();
+    with_limit.has_derived_time_limit &= test.is_paced();
+    let shared = |test: &Test| {
+        let mut arguments = rerun::arguments(test, all_read_modes);
+        arguments.retain(|(flag, _)| !["seed", "store", "name"].contains(flag));
+        arguments
+    };
+    let with_seed =
+        |arguments: &[(&'static str, String)]| [arguments, &[("seed", seed.to_string())]].concat();
+    let of_cell = shared(&with_limit);
+    let text = |(flag, value): &(&str, String)| format!("--{flag}={value}");
+    // Known by what a file says, not by where it lies.
+    let id = |arguments: &[(&str, String)]| {
+        Unit::id_of(arguments.iter().map(|argument| match (argument.0, described_by) {
+            ("system", Some(file)) => text(&("system", file.sha256.clone())),
+            _ => text(argument),
+        }))
+    };
+    let count = |nodes: usize| u16::try_from(nodes).unwrap_or(u16::MAX);
+    Unit {
+        id: id(&with_seed(&of_cell)),
+        cell: id(&of_cell),
+        system: test.system.clone(),
+        mutant: test.mutant.clone(),
+        read_modes: test.read_mode_names(),
+        workload: test.workload.clone(),
+        nemesis: test.fault_names(),
+        nodes: count(test.layout().voters),
+        observers: count(test.observers),
+        timing: test.timing,
+        time_limit: test.time_limit,
+        seed,
+        arguments: with_seed(&shared(test)).iter().map(text).collect(),
+        described_by: described_by.cloned(),
+        is_search: false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+
+    use splitbrain_systems::systems;
+
+    use super::*;
+    use crate::campaign::planning::file::CampaignFile;
+    use crate::units::Timing;
+
+    fn matrix(text: &str) -> Result<Vec<(usize, Unit)>> {
+        let file = CampaignFile::parse(&format!("name = \"x\"\n[[matrix]]\n{text}")).unwrap();
+        units(&file.matrix[0], None)
+    }
+
+    #[test]
+    fn a_matrix_is_the_product_of_its_lists() {
+        let text = "systems = [\"raft\"]\nnemeses = [[\"kill\"], [\"partition\", \"kill\"], []]\nnodes = [3, 5]\n\
+                    timing = [\"scheduled\", \"targeted\"]\nseeds = [3, 4]\ntime-limit = \"5s\"\n\
+                    read-modes = [\"log\", \"lease\"]\n[matrix.run]\nrate = 50.0";
+        let units = matrix(text).unwrap();
+        assert_eq!(units.len(), 3 * 2 * 2 * 2);
+        let unit = &units
+            .iter()
+            .find(|(_, unit)| unit.nemesis.len() == 2 && unit.timing == Timing::Targeted && unit.nodes == 5)
+            .unwrap()
+            .1;
+        let line = unit.arguments.join(" ");
+        for part in [
+            "--system=raft",
+            "--nodes=5",
+            "--read-mode=log,lease",
+            "--rate=50",
+            "--time-limit=5s",
+            "--seed=3",
+        ] {
+            assert!(line.contains(part), "{part} is not in {line}");
+        }
+        assert!(
+            line.contains("--timing=targeted") && line.contains("--nemesis=partition,kill"),
+            "{line}"
+        );
+        assert!(!line.contains("--store") && !line.contains("--name"), "{line}");
+    }
+
+    #[test]
+    fn a_matrix_can_select_fixed_times_and_a_cell_does_not_depend_on_the_seed() {
+        let units = |timing: &str| {
+            let units = matrix(&format!(
+                "systems = ['etcd']\nnemeses = [['partition']]\nseeds = [1, 2]\n{timing}"
+            ))
+            .unwrap();
+            assert_eq!(units[0].1.cell, units[1].1.cell);
+            units[0].1.clone()
+        };
+        let (default, fixed) = (units(""), units("timing = ['scheduled']"));
+        let is_fixed = |unit: &Unit| unit.arguments.contains(&"--timing=scheduled".to_owned());
+        assert!(is_fixed(&fixed) && !is_fixed(&default) && fixed.id != default.id);
+    }
+
+    #[test]
+    fn a_unit_is_the_run_that_its_arguments_give() {
+        let text =
+            "systems = [\"raft/answer-before-commit\"]\nseeds = [18446744073709551]\ntime-limit = \"5s\"";
+        let unit = matrix(text).unwrap().remove(0).1;
+        let line = format!("splitbrain run {}", unit.arguments.join(" "));
+        let test = config::configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        assert_eq!(
+            (test.seed, test.mutant.as_deref()),
+            (unit.seed, Some("answer-before-commit"))
+        );
+        assert_eq!(
+            test.nemesis.iter().map(|kind| kind.name()).collect::<Vec<_>>(),
+            unit.nemesis
+        );
+        assert_eq!(test.time_limit, unit.time_limit);
+    }
+
+    #[test]
+    fn every_planted_bug_that_processes_show_can_be_planned_by_its_recipe() {
+        for system in systems() {
+            for mutant in system.mutants() {
+                let text = format!(
+                    "systems = [\"{}/{}\"]\nseeds = [1]\ntime-limit = \"12s\"",
+                    system.name(),
+                    mutant.name
+                );
+                let found = matrix(&text);
+                assert_eq!(
+                    found.is_ok(),
+                    mutant.venue == Venue::Processes,
+                    "{text}: {found:?}"
+                );
+                let found = matrix(&(text + "\nnemeses = [[\"kill\"]]"));
+                assert!(found.is_ok(), "{found:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_system_of_ones_own_is_known_by_what_its_file_says() {
+        let root = tempfile::tempdir().unwrap();
+        let file = root.path().join("system.toml");
+        let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/primary-copy/system.toml");
+        fs::copy(example, &file).unwrap();
+        let planned = matrix(&format!("systems = [{file:?}]\nseeds = [1]"))
+            .unwrap()
+            .remove(0)
+            .1;
+        let known = planned.described_by.unwrap();
+        known.check().unwrap();
+
+        let line = format!("splitbrain run {}", planned.arguments.join(" "));
+        let mut test = config::configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let elsewhere = PlannedFile {
+            path: "/elsewhere/system.toml".into(),
+            ..known.clone()
+        };
+        test.own_system.as_mut().unwrap().file.clone_from(&elsewhere.path);
+        let moved = unit(&test, Some(&elsewhere), true, 1);
+        assert_eq!((&moved.id, &moved.cell), (&planned.id, &planned.cell));
+        assert!(
+            moved
+                .arguments
+                .contains(&"--system=/elsewhere/system.toml".to_owned())
+        );
+
+        fs::write(&file, "changed").unwrap();
+        let refused = known.check().unwrap_err().to_string();
+        assert!(
+            refused.contains("changed after the campaign was planned"),
+            "{refused}"
+        );
+        let changed = PlannedFile::read(&file).unwrap();
+        assert_ne!(unit(&test, Some(&changed), true, 1).id, planned.id);
+    }
+
+    #[test]
+    fn what_cannot_be_is_refused() {
+        let cases = [
+            ("systems = [\"roft\"]", "did you mean `raft`"),
+            (
+                "systems = [\"raft/commit-older-trem\"]",
+                "did you mean `raft/commit-older-term`",
+            ),
+            (
+                "systems = [\"raft\"]\nnemeses = [[\"kil\"]]",
+                "did you mean `kill`",
+            ),
+            (
+                "systems = [\"raft\"]\nread-modes = [\"quorum\"]",
+                "a read mode of zab",
+            ),
+            (
+                "systems = [\"raft\"]\nworkloads = [\"registr\"]",
+                "did you mean `register`",
+            ),
+            ("systems = [\"raft\"]\nnodes = [0]", "a cluster of 0 nodes"),
+            (
+                "systems = [\"raft\"]\nobservers = [1]",
+                "does not support observers",
+            ),
+            ("systems = [\"raft\"]\nrepeats = 0", "`repeats` is 0"),
+            (
+                "systems = [\"raft\"]\nseeds = [1]\nrepeats = 2",
+                "use one of them",
+            ),
+            ("systems = []\nseeds = [1]", "names no `systems`"),
+        ];
+        for (text, expected) in cases {
+            let message = matrix(text).unwrap_err().to_string();
+            assert!(message.contains(expected), "{text}: {message}");
+        }
+    }
+}

@@ -1,0 +1,577 @@
+//! The plan: what a campaign runs on one night, fixed before the first run and never changed.
+//!
+//! `plan.jsonl` has a header line and a line for each unit. The header carries the hash of all that the file says, so that
+//! a plan that was changed or cut off is found out, and results can say which plan they belong to.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::campaign::planning::file::{CampaignFile, Thresholds};
+use crate::campaign::planning::hunts;
+use crate::campaign::planning::matrix;
+use crate::campaign::planning::planned_file::PlannedFile;
+use crate::catalog;
+use crate::failure::{Failure, Result};
+use crate::output;
+use crate::output::hex;
+use crate::rerun::quoted;
+use crate::units::{Span, Timing};
+
+/// What the first line says the file is.
+const FORMAT: &str = "splitbrain-plan";
+/// The version of the format.
+const VERSION: u32 = 2;
+/// That of a plan without searches, which are all that the later one adds.
+const VERSION_OF_RUNS: u32 = 1;
+/// Digits of a unit's id: 64 bits, by which no two of a campaign's units will ever meet.
+const ID_DIGITS: usize = 16;
+/// More units than this no campaign runs: at ten seconds each they would take a machine eleven days.
+pub(crate) const UNITS_MAX: usize = 100_000;
+
+/// The first line.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Header {
+    /// Always `splitbrain-plan`.
+    pub format: String,
+    /// The version of the format.
+    pub version: u32,
+    /// The SHA-256 of the file, with this field empty.
+    pub hash: String,
+    /// The campaign's name.
+    pub campaign: String,
+    /// The night, `2026-01-31`.
+    pub night: String,
+    /// How many units follow.
+    pub units: usize,
+    /// How long all runs may take together on one machine.
+    pub budget: Option<Span>,
+    /// What the campaign must reach to pass.
+    pub thresholds: Thresholds,
+}
+
+/// One run to be.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unit {
+    /// The hash of what it runs: the same unit has the same id every night.
+    pub id: String,
+    /// The hash of what it runs but for the seed.
+    pub cell: String,
+    /// The system.
+    pub system: String,
+    /// Its planted bug, without the system's name.
+    pub mutant: Option<String>,
+    /// The read modes.
+    pub read_modes: Vec<String>,
+    /// The workload.
+    pub workload: String,
+    /// The kinds of fault.
+    pub nemesis: Vec<String>,
+    /// How many nodes vote.
+    pub nodes: u16,
+    /// How many observe.
+    pub observers: u16,
+    /// When faults strike.
+    pub(crate) timing: Timing,
+    /// How long load runs.
+    pub time_limit: Span,
+    /// The seed.
+    pub seed: u64,
+    /// The arguments of `splitbrain run`, all but the store and the name.
+    pub arguments: Vec<String>,
+    /// The file that describes the system, where one does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub described_by: Option<PlannedFile>,
+    /// Whether it is a search for unknown bugs: then the arguments are those of `splitbrain hunt`.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub is_search: bool,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_false(value: &bool) -> bool {
+    !value
+}
+
+impl Unit {
+    /// The id that belongs to these arguments of `run`.
+    pub(crate) fn id_of(arguments: impl IntoIterator<Item = String>) -> String {
+        let mut hash = Sha256::new();
+        for argument in arguments {
+            // Arguments hold no NUL: this tells ["ab", "c"] from ["a", "bc"].
+            hash.update(&argument);
+            hash.update([0]);
+        }
+        let mut id = hex(&hash.finalize());
+        id.truncate(ID_DIGITS);
+        id
+    }
+
+    /// What is tested: `raft`, or `raft/commit-older-term`.
+    #[must_use]
+    pub fn subject(&self) -> String {
+        match &self.mutant {
+            Some(mutant) => format!("{}/{mutant}", self.system),
+            None => self.system.clone(),
+        }
+    }
+
+    /// The system without its release, under which its bugs are tracked.
+    pub(crate) fn product(&self) -> &str {
+        self.system.split_once('@').map_or(&self.system, |(name, _)| name)
+    }
+
+    /// The command of the program that it is.
+    pub(crate) fn verb(&self) -> &'static str {
+        match self.is_search {
+            true => "hunt",
+            false => "run",
+        }
+    }
+
+    /// The whole command, as a person would type it.
+    pub(crate) fn command(&self) -> String {
+        let words: Vec<String> = self.arguments.iter().map(|word| quoted(word)).collect();
+        format!("splitbrain {} {}", self.verb(), words.join(" "))
+    }
+
+    /// What it runs under, in a line: `partition+kill targeted, 5 nodes, register, 30s`, and what is asked of it where that is not
+    /// all that its read modes claim: `lease as legal`.
+    #[must_use]
+    pub fn conditions(&self) -> String {
+        let mut parts = vec![self.faults(), self.cluster(), self.workload.clone()];
+        let modes = self.argument("read-mode").map(|modes| modes.replace(',', "+"));
+        match (modes, self.claim()) {
+            (None, None) => {}
+            (Some(modes), None) => parts.push(modes),
+            (None, Some(claim)) => parts.push(format!("as {claim}")),
+            (Some(modes), Some(claim)) => parts.push(format!("{modes} as {claim}")),
+        }
+        parts.push(self.time_limit.to_string());
+        parts.join(", ")
+    }
+
+    /// The model by which all its read modes are judged, where that is not what each of them claims.
+    #[must_use]
+    pub fn claim(&self) -> Option<&str> {
+        self.argument("claim")
+    }
+
+    fn argument(&self, name: &str) -> Option<&str> {
+        let mut arguments = self.arguments.iter();
+        arguments.find_map(|argument| argument.strip_prefix("--")?.strip_prefix(name)?.strip_prefix('='))
+    }
+
+    /// Its faults and when they strike: `partition+kill targeted`.
+    #[must_use]
+    pub fn faults(&self) -> String {
+        let kinds = self.nemesis.join("+");
+        let faults = match (kinds.is_empty(), self.is_search) {
+            (true, true) => "search".to_owned(),
+            (false, true) => format!("search: {kinds}"),
+            (true, false) => "no faults".to_owned(),
+            (false, false) => kinds,
+        };
+        match self.timing {
+            Timing::Scheduled => faults,
+            Timing::Targeted => format!("{faults} targeted"),
+        }
+    }
+
+    /// Its cluster: `5 nodes and 1 observer`.
+    #[must_use]
+    pub fn cluster(&self) -> String {
+        if self.nodes == 0 {
+            return "small clusters".to_owned();
+        }
+        let voters = output::plural(self.nodes.into(), "node");
+        match self.observers {
+            0 => voters,
+            observers => format!("{voters} and {}", output::plural(observers.into(), "observer")),
+        }
+    }
+}
+
+/// A plan, which is in order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    /// The first line.
+    pub header: Header,
+    /// The units, in the order in which they are begun.
+    pub units: Vec<Unit>,
+}
+
+impl Plan {
+    /// The plan of a campaign for a night. Where `first_seed` is given it replaces that of every matrix that counts its
+    /// seeds up.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if the file asks for what cannot be, or for nothing.
+    pub fn make(file: &CampaignFile, night: &str, first_seed: Option<u64>) -> Result<Self> {
+        check_night(night)?;
+        check_size(file, first_seed)?;
+        let mut units = Vec::new();
+        for (number, matrix) in (1..).zip(&file.matrix) {
+            let of_matrix = matrix::units(matrix, first_seed)
+                .map_err(|failure| Failure::Usage(format!("in matrix {number}: {failure}")))?;
+            units.extend(of_matrix);
+        }
+        // Last: they take what time a night has left.
+        let searches = hunts::units(file, night, first_seed)?;
+        units.extend(searches.into_iter().map(|unit| (usize::MAX, unit)));
+        separate_namesakes(&mut units)?;
+        let mut seen = BTreeSet::new();
+        let all = units.len();
+        units.retain(|(_, unit)| seen.insert(unit.id.clone()));
+        if units.is_empty() {
+            return Err(Failure::Usage(format!(
+                "the campaign {} has no units; it needs a [[matrix]] or a [[hunt]] with `systems`",
+                file.name
+            )));
+        }
+        if units.len() < all {
+            output::note(&format!(
+                "note: {} planned twice, and run once",
+                output::plural((all - units.len()) as u64, "unit")
+            ));
+        }
+        // By seeds first: a night that is cut short has then tried everything some times, not some things always.
+        units.sort_by_key(|(repeat, _)| *repeat);
+        let header = Header {
+            format: FORMAT.to_owned(),
+            version: match file.hunt.is_empty() {
+                true => VERSION_OF_RUNS,
+                false => VERSION,
+            },
+            hash: String::new(),
+            campaign: file.name.clone(),
+            night: night.to_owned(),
+            units: units.len(),
+            budget: file.budget,
+            thresholds: file.thresholds,
+        };
+        let mut plan = Self {
+            header,
+            units: units.into_iter().map(|(_, unit)| unit).collect(),
+        };
+        plan.header.hash = plan.content_hash();
+        Ok(plan)
+    }
+
+    /// The file's text.
+    #[must_use]
+    pub fn text(&self) -> String {
+        let mut text = line(&self.header);
+        for unit in &self.units {
+            text += &line(unit);
+        }
+        text
+    }
+
+    /// The plan in a file.
+    ///
+    /// # Errors
+    /// [`Failure::Input`] if it cannot be read, is none, was changed, was cut off, or is from a newer version.
+    pub fn read(path: &Path) -> Result<Self> {
+        let fail = |error: &dyn std::fmt::Display| Failure::Input(format!("{}: {error}", path.display()));
+        let text = fs::read_to_string(path).map_err(|error| fail(&error))?;
+        Self::parse(&text).map_err(|problem| fail(&problem))
+    }
+
+    /// The plan in a text.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn parse(text: &str) -> std::result::Result<Self, String> {
+        #[derive(Deserialize)]
+        struct Kind {
+            format: String,
+            version: u32,
+        }
+        let mut lines = (1..).zip(text.lines());
+        let first = lines.next().map_or("", |(_, first)| first);
+        let kind: Kind = serde_json::from_str(first).map_err(|_| "this is not a campaign plan".to_owned())?;
+        if kind.format != FORMAT {
+            return Err("this is not a campaign plan".to_owned());
+        }
+        if kind.version > VERSION {
+            return Err(format!(
+                "the plan has version {}, but this program supports only up to {VERSION}; upgrade Splitbrain",
+                kind.version
+            ));
+        }
+        let header: Header =
+            serde_json::from_str(first).map_err(|error| format!("line 1 is not a valid header: {error}"))?;
+        let units = lines
+            .map(|(number, text)| {
+                serde_json::from_str(text)
+                    .map_err(|error| format!("line {number} is not a valid unit: {error}"))
+            })
+            .collect::<std::result::Result<Vec<Unit>, String>>()?;
+        let plan = Self { header, units };
+        if plan.units.len() != plan.header.units || plan.content_hash() != plan.header.hash {
+            return Err(
+                "the plan was changed or truncated: its hash does not match; recreate it with `splitbrain campaign plan`"
+                    .to_owned(),
+            );
+        }
+        Ok(plan)
+    }
+
+    /// The hash of all that the plan says, but for the hash itself.
+    fn content_hash(&self) -> String {
+        let mut bare = self.clone();
+        bare.header.hash = String::new();
+        sha256(bare.text().as_bytes())
+    }
+}
+
+/// The SHA-256 in hexadecimal digits.
+pub(crate) fn sha256(bytes: &[u8]) -> String {
+    hex(&Sha256::digest(bytes))
+}
+
+fn line(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("a plan is plain data") + "\n"
+}
+
+/// Results and signatures are grouped by system name, so different systems need different names. A file that shares its
+/// name with a built-in system of the same campaign gets a suffix.
+fn separate_namesakes(units: &mut [(usize, Unit)]) -> Result<()> {
+    let built_in = units.iter().filter(|(_, unit)| unit.described_by.is_none());
+    let built_in: BTreeSet<String> = built_in.map(|(_, unit)| unit.system.clone()).collect();
+    let mut files = BTreeMap::new();
+    for (_, unit) in units {
+        let Some(file) = &unit.described_by else { continue };
+        let first = files
+            .entry(unit.system.clone())
+            .or_insert_with(|| file.path.clone());
+        if *first != file.path {
+            return Err(catalog::duplicate_name(
+                &unit.system,
+                &first.to_string_lossy(),
+                &file.path.to_string_lossy(),
+            ));
+        }
+        if built_in.contains(&unit.system) {
+            unit.system += catalog::FILE_SUFFIX;
+        }
+    }
+    Ok(())
+}
+
+/// Refuses more units than anybody runs, before they are made and fill the memory.
+fn check_size(file: &CampaignFile, first_seed: Option<u64>) -> Result<()> {
+    let mut units = 0_usize;
+    for (number, matrix) in (1..).zip(&file.matrix) {
+        let of_matrix = matrix::count(matrix, first_seed)
+            .map_err(|failure| Failure::Usage(format!("in matrix {number}: {failure}")))?;
+        units = units.saturating_add(of_matrix);
+    }
+    if units <= UNITS_MAX {
+        return Ok(());
+    }
+    Err(Failure::Usage(format!(
+        "the campaign {} has {units} units, and the limit is {UNITS_MAX}; lower `repeats`, or split the campaign",
+        file.name
+    )))
+}
+
+/// Whether the calendar has such a day.
+fn is_day(year: &str, month: &str, day: &str) -> bool {
+    let number = |text: &str| text.parse::<u32>().unwrap_or_default();
+    let (year, month, day) = (number(year), number(month), number(day));
+    let is_leap_year = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
+    let days = match month {
+        2 if is_leap_year => 29,
+        2 => 28,
+        4 | 6 | 9 | 11 => 30,
+        1..=12 => 31,
+        _ => 0,
+    };
+    (1..=days).contains(&day)
+}
+
+/// Nights are ordered by their names, so these must be dates. A second campaign on one day says `2026-01-31.2`, or each of
+/// them when it began, `2026-01-31.0117`.
+pub(crate) fn check_night(night: &str) -> Result<()> {
+    let date = night.split('.').next().unwrap_or_default();
+    let parts: Vec<&str> = date.split('-').collect();
+    let digits = |part: &str, count| part.len() == count && part.bytes().all(|byte| byte.is_ascii_digit());
+    let is_date = matches!(parts[..], [year, month, day]
+        if digits(year, 4) && digits(month, 2) && digits(day, 2) && is_day(year, month, day));
+    let rest = night.get(date.len()..).unwrap_or_default();
+    let is_counted = match rest.strip_prefix('.') {
+        Some(count) => digits(count, 1) || digits(count, 4),
+        None => true,
+    };
+    if is_date && is_counted {
+        return Ok(());
+    }
+    Err(Failure::Usage(format!(
+        "`{night}` is not a valid date: write 2026-01-31, or 2026-01-31.2 or 2026-01-31.0117 for several runs on one day"
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: &str = "name = \"x\"\nbudget = \"1h\"\n[[matrix]]\nsystems = [\"raft\", \"zab\"]\n\
+                        nemeses = [[\"partition\"], []]\nnodes = [3, 5]\nfirst-seed = 1\nrepeats = 3\n\
+                        time-limit = \"5s\"\n";
+
+    fn plan(text: &str) -> Result<Plan> {
+        Plan::make(&CampaignFile::parse(text).unwrap(), "2026-01-31", None)
+    }
+
+    #[test]
+    fn a_plan_reads_back_as_it_was_written_and_is_the_same_each_time() {
+        let made = plan(FILE).unwrap();
+        assert_eq!(made.units.len(), 2 * 2 * 2 * 3);
+        assert_eq!(Plan::parse(&made.text()).unwrap(), made);
+        assert_eq!(plan(FILE).unwrap().text(), made.text());
+        let ids: BTreeSet<_> = made.units.iter().map(|unit| &unit.id).collect();
+        assert_eq!(ids.len(), made.units.len());
+        let cells: BTreeSet<_> = made.units.iter().map(|unit| &unit.cell).collect();
+        assert_eq!(cells.len(), 8);
+    }
+
+    #[test]
+    fn a_unit_has_the_same_id_on_another_night_and_in_another_campaign() {
+        let made = plan(FILE).unwrap();
+        let smaller = FILE
+            .replace("name = \"x\"", "name = \"y\"")
+            .replace("nodes = [3, 5]", "nodes = [5]");
+        let other = Plan::make(&CampaignFile::parse(&smaller).unwrap(), "2026-02-01", None).unwrap();
+        assert_ne!(made.header.hash, other.header.hash);
+        assert!(other.units.iter().all(|unit| made.units.contains(unit)));
+    }
+
+    #[test]
+    fn every_cell_is_tried_once_before_any_is_tried_twice() {
+        let made = plan(FILE).unwrap();
+        let first: BTreeSet<_> = made.units[..8].iter().map(|unit| &unit.cell).collect();
+        assert_eq!(first.len(), 8);
+        assert!(made.units[..8].iter().all(|unit| unit.seed == 1));
+    }
+
+    #[test]
+    fn a_plan_that_was_changed_or_cut_off_is_found_out() {
+        let text = plan(FILE).unwrap().text();
+        let changed = text.replacen("\"seed\":2", "\"seed\":9", 1);
+        let cut = &text[..text.trim_end().rfind('\n').unwrap() + 1];
+        for bad in [changed.as_str(), cut] {
+            assert!(Plan::parse(bad).unwrap_err().contains("changed or truncated"));
+        }
+        assert!(
+            Plan::parse(&text[..text.len() - 5])
+                .unwrap_err()
+                .contains("line 25")
+        );
+        let newer = text.replacen("\"version\":1", "\"version\":3", 1);
+        assert!(Plan::parse(&newer).unwrap_err().contains("upgrade Splitbrain"));
+        for other in ["", "{}", "hello", "{\"format\":\"x\",\"version\":1}"] {
+            assert!(
+                Plan::parse(other).unwrap_err().contains("not a campaign plan"),
+                "{other}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_bundled_campaigns_can_be_planned() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        for (path, name, units) in [
+            ("campaigns/smoke.toml", "smoke", 12..=12),
+            ("campaigns/nightly.toml", "nightly", 200..=1_000),
+            ("deploy/kubernetes/nightly.toml", "nightly", 200..=1_000),
+        ] {
+            let file = CampaignFile::read(&root.join(path)).unwrap();
+            let plan = Plan::make(&file, "2026-01-31", None).unwrap();
+            assert_eq!(plan.header.campaign, name);
+            assert!(units.contains(&plan.units.len()), "{path}: {}", plan.units.len());
+        }
+    }
+
+    #[test]
+    fn a_night_of_released_systems_names_their_versions() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../campaigns/released.toml");
+        let mut text = fs::read_to_string(path).unwrap();
+        // Which are the newest, only a network tells.
+        for named in ["etcd@3.5.1", "zookeeper@3.9.5", "nats@2.15.1"] {
+            let (system, _) = named.split_once('@').unwrap();
+            text = text.replace(&format!("{system}@newest"), named);
+        }
+        let plan = plan(&text).unwrap();
+        assert_eq!(plan.units.len(), 18 + 3);
+        let is_named = |unit: &Unit| unit.arguments.contains(&format!("--system={}", unit.system));
+        assert!(plan.units.iter().all(is_named), "{:?}", plan.units[0]);
+        assert!(plan.units.iter().all(|unit| unit.system.contains('@')));
+    }
+
+    #[test]
+    fn more_units_than_anybody_runs_are_refused_before_they_are_made() {
+        let matrix = |nodes, repeats| {
+            format!("[[matrix]]\nsystems = [\"raft\"]\nnodes = {nodes}\nrepeats = {repeats}\n")
+        };
+        for (matrices, expected) in [
+            (matrix("[3]", "99999999999"), "`repeats` is 99999999999"),
+            (matrix("[3, 5]", "60000"), "has 120000 units"),
+            (
+                matrix("[3]", "60000") + &matrix("[5]", "60000"),
+                "has 120000 units",
+            ),
+        ] {
+            let message = plan(&format!("name = \"x\"\n{matrices}"))
+                .unwrap_err()
+                .to_string();
+            assert!(
+                message.contains(expected) && message.contains("100000"),
+                "{message}"
+            );
+        }
+    }
+
+    #[test]
+    fn nights_are_dates() {
+        for good in [
+            "2026-01-31",
+            "2026-12-01.2",
+            "2026-12-01.0117",
+            "2028-02-29",
+            "2000-02-29",
+        ] {
+            assert!(check_night(good).is_ok(), "{good}");
+        }
+        for bad in [
+            "",
+            "today",
+            "2026-1-31",
+            "2026-13-01",
+            "2026-01-32",
+            "2026-02-29",
+            "1900-02-29",
+            "2026-04-31",
+            "2026-00-10",
+            "2026-01-00",
+            "2026-01-31.10",
+            "31.01.2026",
+            "2026-01-31/..",
+        ] {
+            assert!(check_night(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_campaign_without_units_is_refused() {
+        for text in ["name = \"x\"", "name = \"x\"\n[[matrix]]\nseeds = [1]"] {
+            assert!(
+                plan(text).unwrap_err().to_string().contains("`systems`"),
+                "{text}"
+            );
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The events of each nightly run, from which the state of the bugs is derived.
+
+use rusqlite::{Connection, Transaction, params};
+
+use super::{Nights, failure};
+use crate::campaign::planning::plan::Header;
+use crate::campaign::storage::directory::CampaignFolder;
+use crate::campaign::tracking::{Event, Ledger};
+use crate::failure::{Failure, Result};
+
+/// The table, since version 3.
+pub(super) const TABLE: &str = "
+    CREATE TABLE IF NOT EXISTS event (
+        campaign TEXT NOT NULL, night TEXT NOT NULL, hash TEXT NOT NULL, event TEXT NOT NULL,
+        PRIMARY KEY (campaign, night, hash)
+    ) WITHOUT ROWID;
+";
+
+/// Adds the events of a directory to the database `name`.
+pub(super) fn merge(
+    transaction: &Transaction<'_>,
+    name: &str,
+    header: &Header,
+    directory: &CampaignFolder,
+) -> Result<()> {
+    let (campaign, night) = (&header.campaign, &header.night);
+    let insert = transaction.prepare_cached("INSERT OR IGNORE INTO event VALUES (?1, ?2, ?3, ?4)");
+    let mut insert = insert.map_err(|error| failure(name, &error))?;
+    for (hash, text) in Event::all(directory)?.iter().map(Event::encode) {
+        insert
+            .execute(params![campaign, night, hash, text])
+            .map_err(|error| failure(name, &error))?;
+    }
+    if Event::builds(&read(transaction, name, campaign, night)?).count() <= 1 {
+        return Ok(());
+    }
+    Err(Failure::Input(format!(
+        "{} has results of {campaign} on {night} for another build than its other shards; run all shards with the same \
+         programs and the same label, or plan one of them with another --night",
+        directory.path().display()
+    )))
+}
+
+fn read(connection: &Connection, name: &str, campaign: &str, night: &str) -> Result<Vec<Event>> {
+    let rows = || -> rusqlite::Result<Vec<(String, String)>> {
+        let query = "SELECT hash, event FROM event WHERE campaign = ?1 AND night = ?2 ORDER BY hash";
+        let mut statement = connection.prepare_cached(query)?;
+        statement
+            .query_map([campaign, night], |row| Ok((row.get(0)?, row.get(1)?)))?
+            .collect()
+    };
+    let rows = rows().map_err(|error| failure(name, &error))?;
+    let events = rows.iter().map(|(hash, text)| Event::decode(hash, text));
+    let damaged = |problem| Failure::Input(format!("{name}: {campaign}, campaign run {night}: {problem}"));
+    events.collect::<std::result::Result<_, _>>().map_err(damaged)
+}
+
+impl Nights {
+    /// The events of a nightly run, in the order of their hashes.
+    pub(crate) fn events(&self, campaign: &str, night: &str) -> Result<Vec<Event>> {
+        match self.pragma("user_version")? {
+            ..3 => Ok(Vec::new()),
+            _ => read(&self.connection, &self.name, campaign, night),
+        }
+    }
+
+    /// The bugs after all nightly runs whose labels sort before `end`.
+    pub(crate) fn ledger_before(&self, campaign: &str, end: &str) -> Result<Ledger> {
+        let mut ledger = Ledger::default();
+        for night in self.labels(campaign)?.iter().filter(|night| night.as_str() < end) {
+            ledger.add(&self.night(campaign, night)?, &self.events(campaign, night)?);
+        }
+        Ok(ledger)
+    }
+}

@@ -1,0 +1,162 @@
+//! What a nightly run observes about builds and bugs. Each event is a file in `DIR/events`, named after its hash.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use splitbrain_reports::assessment::Limit;
+
+use super::reproducer::Reproducer;
+use crate::bugs::{Faults, Occurrence, Replay, Symptom};
+use crate::campaign::execution::builds::Builds;
+use crate::campaign::planning::plan::sha256;
+use crate::campaign::storage::directory::{CampaignFolder, write_durably};
+use crate::failure::{Failure, Result};
+
+/// One observation.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Event {
+    /// The builds that all runs of the nightly run test.
+    Builds(Builds),
+    /// The nightly run was planned with the known bugs, so it should have replayed them.
+    Tracking,
+    /// The nightly run was never finished, so nobody has seen its report.
+    Abandoned,
+    Found(Found),
+    Investigated(Investigated),
+    Replayed(Replayed),
+    /// A failure of the harness or the host in a unit whose verdict is that of its findings.
+    Error(String),
+    /// The evidence that a unit lacks, although it has the verdict of its findings.
+    Gap {
+        unit: String,
+        detail: String,
+    },
+    /// A finding that is not confirmed, in a run that is not a unit.
+    Unconfirmed {
+        summary: String,
+        run: PathBuf,
+    },
+    /// What needs attention in a run that is not a unit, but changes no verdict. Reports show one of each `name`.
+    Warning {
+        name: String,
+        summary: String,
+        run: PathBuf,
+    },
+    /// What the runs of a system did not test.
+    Limit {
+        system: String,
+        limit: Limit,
+    },
+    /// The unit with this ID was repeated without the faults of its bugs.
+    Unmasked(String),
+    /// A signal ended a hunt, which has no record. Its time counts against the budget.
+    Interrupted {
+        unit: String,
+        /// Distinguishes attempts of the same duration.
+        started: String,
+        /// Its duration, divided by the number of parallel runs.
+        spent_ms: u64,
+    },
+    /// The units with these IDs did not fit into the budget.
+    OverBudget(Vec<String>),
+}
+
+/// A run that showed bugs.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Found {
+    pub(crate) system: String,
+    /// The ID of its unit, unless it is a replay or part of an investigation.
+    pub(crate) unit: Option<String>,
+    /// Its directory, relative to that of the nightly run.
+    pub(crate) run: Option<PathBuf>,
+    pub(crate) occurrences: Vec<Occurrence>,
+    pub(crate) reproducer: Reproducer,
+}
+
+/// What shrinking and repeating a run established about one of its bugs.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Investigated {
+    /// The [`Found::run`] that was investigated.
+    pub(crate) run: PathBuf,
+    pub(crate) symptom: Symptom,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) location: Option<String>,
+    /// The faults that the bug needs, and the shrunk run, if shrinking succeeded.
+    pub(crate) shrunk: Option<(Faults, PathBuf)>,
+    /// The smallest first.
+    pub(crate) reproducers: Vec<Reproducer>,
+}
+
+/// One replay of a known bug.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Replayed {
+    pub(crate) bug: String,
+    /// The [`Reproducer::id`].
+    pub(crate) reproducer: String,
+    /// The key of the build that it tested.
+    pub(crate) target: String,
+    pub(crate) outcome: Replay,
+    /// Why it is inconclusive.
+    pub(crate) problem: Option<String>,
+    /// Distinguishes replays that are otherwise equal.
+    pub(crate) nonce: u64,
+    pub(crate) wall_ms: u64,
+}
+
+impl Event {
+    /// Its hash, and its text on one line.
+    pub(crate) fn encode(&self) -> (String, String) {
+        let text = serde_json::to_string(self).expect("an event is plain data");
+        (sha256(text.as_bytes()), text)
+    }
+
+    /// The reverse of [`Self::encode`].
+    pub(crate) fn decode(hash: &str, text: &str) -> std::result::Result<Self, String> {
+        if sha256(text.as_bytes()) != hash {
+            return Err("an event is corrupt: its hash does not match; restore it from a backup".to_owned());
+        }
+        serde_json::from_str(text)
+            .map_err(|error| format!("an event cannot be read: {error}; upgrade Splitbrain"))
+    }
+
+    pub(crate) fn store(&self, night: &CampaignFolder) -> Result<()> {
+        let (directory, (hash, text)) = (directory(night), self.encode());
+        fs::create_dir_all(&directory).map_err(|error| Failure::not_writable(&directory, &error))?;
+        write_durably(&directory.join(format!("{hash}.json")), text.as_bytes())
+    }
+
+    /// The events of a nightly run, in the order of their hashes.
+    pub(crate) fn all(night: &CampaignFolder) -> Result<Vec<Self>> {
+        let fail = |path: &Path, problem: String| Failure::Input(format!("{}: {problem}", path.display()));
+        let directory = directory(night);
+        let entries = fs::read_dir(&directory).and_then(|it| it.map(|entry| Ok(entry?.path())).collect());
+        let mut paths: Vec<PathBuf> = match entries {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            other => other.map_err(|error| fail(&directory, error.to_string()))?,
+        };
+        // Other names belong to files that are still being written.
+        paths.retain(|path| path.extension().is_some_and(|it| it == "json"));
+        paths.sort();
+        let read = |path: &PathBuf| {
+            let text = fs::read_to_string(path).map_err(|error| fail(path, error.to_string()))?;
+            let hash = path.file_stem().unwrap_or_default().to_string_lossy();
+            Self::decode(&hash, &text).map_err(|problem| fail(path, problem))
+        };
+        paths.iter().map(read).collect()
+    }
+
+    /// The builds of a nightly run. Earlier releases recorded none.
+    pub(crate) fn builds(events: &[Self]) -> impl Iterator<Item = &Builds> {
+        events.iter().filter_map(|event| match event {
+            Self::Builds(builds) => Some(builds),
+            _ => None,
+        })
+    }
+}
+
+fn directory(night: &CampaignFolder) -> PathBuf {
+    night.path().join("events")
+}

@@ -1,0 +1,69 @@
+//! The bugs of the nightly runs that earlier releases stored, which have only signatures.
+
+use splitbrain_reports::assertions::SATISFIED;
+use splitbrain_reports::assessment::{Finding, FindingKind};
+
+use super::bug::{Bug, State};
+use super::event::Found;
+use super::reproducer::Reproducer;
+use crate::bugs::{Faults, Occurrence, Symptom};
+use crate::campaign::planning::plan::Unit;
+use crate::campaign::storage::record::Record;
+use crate::campaign::tracking::signature::Signature;
+use crate::campaign::tracking::signature_history::QUIET_NIGHTS_MIN;
+
+/// The bugs of a unit, if it has any. All its faults are suspects.
+pub(super) fn found(unit: &Unit, record: &Record) -> Option<Found> {
+    let kinds = unit.nemesis.iter().filter_map(|name| name.split(':').next());
+    let occurrence = |signature| {
+        let faults: Faults = kinds.clone().map(str::to_owned).collect();
+        Occurrence::new(symptom(signature), &record.reason, faults.clone(), faults)
+    };
+    let confirmed = record.failures().filter(|it| !it.is_unconfirmed());
+    let occurrences: Vec<Occurrence> = confirmed.map(occurrence).collect();
+    if occurrences.is_empty() {
+        return None;
+    }
+    let mut reproducer = Reproducer::of_unit(unit);
+    reproducer.has_current_defaults = false;
+    if unit.is_search {
+        // Those are options of `hunt`, so the bug cannot be replayed until it is found again.
+        reproducer.arguments.clear();
+    }
+    Some(Found {
+        system: unit.product().to_owned(),
+        unit: Some(unit.id.clone()),
+        run: record.run.as_ref().map(Into::into),
+        occurrences,
+        reproducer,
+    })
+}
+
+fn symptom(signature: &Signature) -> Symptom {
+    let Signature { read_mode, model, .. } = signature;
+    let kind = match (read_mode.as_str(), model.as_str()) {
+        _ if signature.is_of_updates() => return Symptom::Updates,
+        ("node", "running") => FindingKind::Crash,
+        ("response", "valid") => FindingKind::CorruptResponse,
+        ("recovery", "complete") | ("availability", "sufficient") => FindingKind::Liveness,
+        (_, SATISFIED) => FindingKind::Assertion,
+        _ => FindingKind::Violation,
+    };
+    let mut finding = Finding::new(kind, read_mode, model, "");
+    finding.anomaly = Some(signature.anomaly.clone());
+    Symptom::of_finding(&finding)
+}
+
+/// Applies the released rule for quiet signatures to the bugs that cannot be replayed: all after a nightly run of an
+/// earlier release, and those without a reproducer after any nightly run.
+pub(super) fn age(bugs: &mut [Bug], has_passed: impl Fn(&String) -> bool, is_earlier_release: bool) {
+    let absent = bugs
+        .iter_mut()
+        .filter(|bug| bug.state == State::Open && !bug.tonight.is_build_bad);
+    for bug in absent.filter(|bug| is_earlier_release || bug.reproducers.is_empty()) {
+        bug.quiet_nights += u64::from(bug.tests.iter().any(&has_passed));
+        if bug.quiet_nights >= QUIET_NIGHTS_MIN {
+            bug.state = State::Quiet;
+        }
+    }
+}

@@ -1,0 +1,334 @@
+//! By what a failure is known again on another night.
+//!
+//! One bug shows in many ways, and which of them a run shows first is chance: whether a lost write is missed by a read or by
+//! a cas, which read mode meets it, who took part, what else is needed to prove it. So two runs fail alike
+//!
+//! - if updates were answered wrongly in both: what was acknowledged is gone or out of order, what was refused has happened.
+//!   All read modes are judged by the same updates, so this is no failure of a read mode, and what reads show beside it in the
+//!   same run follows from it;
+//! - else if the same read mode breaks the same model by the same kind of violation.
+//!
+//! The shape of the smallest history that shows it is told beside that. It is the same in most runs, but not where updates
+//! happened side by side: by it one bug would be new every few nights.
+//!
+//! A planted bug counts as a system of its own: what is wrong with a clean system must never pass for something known from a
+//! bug that was planted.
+
+use std::cmp::Ordering;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::counterexample::AnomalyClass;
+use splitbrain_reports::assessment::{Finding, FindingKind};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, SystemError};
+
+use crate::blame::is_of_updates;
+use crate::campaign::planning::plan::sha256;
+
+/// Digits of a signature's id.
+const ID_DIGITS: usize = 12;
+/// The kind of a violation whose run did not tell it.
+const UNNAMED: &str = "unnamed";
+/// What stands in place of a read mode where updates are at fault.
+const UPDATES: &str = "updates";
+/// The kind of violation then.
+const WRONG_ANSWER: &str = "wrong-answer";
+/// The prefix of the anomaly of an unconfirmed finding. Its confirmation must not count as known.
+const UNCONFIRMED: &str = "unconfirmed ";
+/// The read mode and the model in the signature of a warning. The released record of a unit has no other place for one.
+const WARNING: &str = "warning";
+
+/// What a failure is known by.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Signature {
+    /// The hash of all the rest but the shape: two signatures are one if their ids are.
+    pub id: String,
+    /// The system, `raft`, or the planted bug, `raft/commit-older-term`.
+    pub subject: String,
+    /// The read mode, or several judged together; `updates` where those are at fault.
+    pub read_mode: String,
+    /// The model that it broke.
+    pub model: String,
+    /// The kind of violation, `stale-read`.
+    pub anomaly: String,
+    /// The shape of the smallest history that showed it in this run, `write a > write b > read a`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shape: Option<String>,
+}
+
+impl Signature {
+    fn new(subject: &str, read_mode: &str, model: &str, anomaly: &str, shape: Option<&String>) -> Self {
+        let mut signature = Self {
+            id: String::new(),
+            subject: subject.to_owned(),
+            read_mode: read_mode.to_owned(),
+            model: model.to_owned(),
+            anomaly: anomaly.to_owned(),
+            shape: None,
+        };
+        let text = serde_json::to_string(&signature).expect("a signature is plain data");
+        signature.id = sha256(text.as_bytes());
+        signature.id.truncate(ID_DIGITS);
+        signature.shape = shape.cloned();
+        signature
+    }
+
+    /// Whether updates are at fault, and no read mode.
+    #[must_use]
+    pub(crate) fn is_of_updates(&self) -> bool {
+        self.read_mode == UPDATES
+    }
+
+    /// Whether it stands for a warning, which is no failure.
+    pub(crate) fn is_warning(&self) -> bool {
+        self.read_mode == WARNING && self.model == WARNING
+    }
+
+    /// Whether it stands for an unconfirmed finding.
+    pub(crate) fn is_unconfirmed(&self) -> bool {
+        self.anomaly.starts_with(UNCONFIRMED)
+    }
+
+    /// Whether it stands for a crash or a corrupt response, which any run could show.
+    pub(crate) fn is_system_error(&self) -> bool {
+        self.system_error().is_some()
+    }
+
+    pub(crate) fn system_error(&self) -> Option<SystemError> {
+        let errors = [
+            (Finding::crash("", None, ""), SystemError::Crash),
+            (Finding::corrupt_response(""), SystemError::MalformedResponse),
+        ];
+        let found = errors
+            .into_iter()
+            .find(|(it, _)| (&it.subject, &it.rule) == (&self.read_mode, &self.model));
+        found.map(|(_, error)| error)
+    }
+
+    /// Whether the cluster as a whole is at fault, and no read mode.
+    #[must_use]
+    pub fn is_of_cluster(&self) -> bool {
+        crate::blame::is_of_cluster(&self.read_mode)
+    }
+}
+
+impl PartialEq for Signature {
+    fn eq(&self, other: &Self) -> bool {
+        self.id == other.id
+    }
+}
+
+impl Eq for Signature {}
+
+impl PartialOrd for Signature {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Signature {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.id.cmp(&other.id)
+    }
+}
+
+impl fmt::Display for Signature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            subject,
+            read_mode,
+            model,
+            anomaly,
+            ..
+        } = self;
+        match self.is_warning() {
+            true => write!(f, "{subject} warning: {anomaly}"),
+            false => write!(f, "{subject} {read_mode} not {model}: {anomaly}"),
+        }
+    }
+}
+
+/// The signatures of all findings and warnings of a run. If updates are at fault, one stands for all its violations.
+pub(crate) fn of_results(subject: &str, results: &RunResults) -> Vec<Signature> {
+    let violated = || {
+        results
+            .claims
+            .iter()
+            .filter(|claim| claim.verdict == ClaimVerdict::Invalid)
+    };
+    let of_updates = violated()
+        .find(|claim| is_of_updates(claim, results))
+        .map(|claim| {
+            let model = Consistency::Linearizable.name();
+            Signature::new(subject, UPDATES, model, WRONG_ANSWER, claim.shape.as_ref())
+        });
+    let mut all = Vec::from_iter(of_updates.clone());
+    for finding in &results.assessment.findings {
+        let claim =
+            violated().find(|claim| finding.confirmed && finding.run.is_none() && finding.is_about(claim));
+        if of_updates.is_some() && claim.is_some() && finding.kind == FindingKind::Violation {
+            continue;
+        }
+        let prefix = if finding.confirmed { "" } else { UNCONFIRMED };
+        let anomaly = format!("{prefix}{}", kind(finding.anomaly.as_deref()));
+        let shape = claim.and_then(|claim| claim.shape.as_ref());
+        let signature = Signature::new(subject, &finding.subject, &finding.rule, &anomaly, shape);
+        all.extend(Some(signature).filter(|it| !all.contains(it)));
+    }
+    let warnings = results.assessment.warnings.iter();
+    all.extend(warnings.map(|it| Signature::new(subject, WARNING, WARNING, &it.name, None)));
+    all
+}
+
+/// The kind of violation of a read mode. Whether others agree with a stale read, or had seen the newer value before, depends on
+/// who happened to ask.
+fn kind(anomaly: Option<&str>) -> &str {
+    match anomaly.and_then(|name| name.parse().ok()) {
+        Some(AnomalyClass::LostWrite | AnomalyClass::NonMonotonicReads | AnomalyClass::ConflictingOrder) => {
+            AnomalyClass::StaleRead.name()
+        }
+        _ => anomaly.unwrap_or(UNNAMED),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::results::{Claim, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures};
+
+    use super::*;
+
+    /// A claim that was broken in some way, as the last op shows.
+    fn broken(read_mode: &str, anomaly: &str, culprit: &str) -> Claim {
+        let op = |text: &str, culprit| CounterexampleOp {
+            index: 1,
+            process: 1,
+            process_name: None,
+            text: text.to_owned(),
+            outcome: "ok".to_owned(),
+            start_ns: 0,
+            end_ns: None,
+            culprit,
+            in_short: None,
+            counts_as: None,
+        };
+        Claim {
+            system: "raft".into(),
+            read_mode: read_mode.into(),
+            claim: "linearizable".into(),
+            claim_overridden: false,
+            promise: String::new(),
+            verdict: ClaimVerdict::Invalid,
+            reason: String::new(),
+            anomaly: Some(anomaly.into()),
+            shape: Some("write a > write b > read a".into()),
+            shown_by: vec![op("write 7", false), op(culprit, true)],
+            strongest_model: None,
+            staleness: StalenessFigures::default(),
+            read_latency_ms: LatencyMs::default(),
+        }
+    }
+
+    fn ids(subject: &str, claims: &[Claim]) -> Vec<String> {
+        let results = RunResults {
+            claims: claims.to_vec(),
+            ..RunResults::default()
+        };
+        let found = of_results(subject, &crate::samples::as_released(&results));
+        found.into_iter().map(|signature| signature.id).collect()
+    }
+
+    /// Taken from two nights of raft/answer-before-commit, of which each run shows others of these.
+    #[test]
+    fn updates_that_were_answered_wrongly_are_one_failure_however_they_show() {
+        let one = ids("raft", &[broken("log", "double-cas", "cas 1 -> 2")]);
+        assert_eq!(one.len(), 1);
+        for (anomaly, culprit) in [
+            ("lost-write", "key 3: cas 4 -> 5"),
+            ("stale-read", "cas 4 -> 5 (found 6)"),
+            ("aborted-read", "read -> 3"),
+            ("version-mismatch", "write 9"),
+        ] {
+            let beside = broken("read-index", "stale-read", "read -> 3");
+            assert_eq!(
+                ids("raft", &[beside, broken("lease", anomaly, culprit)]),
+                one,
+                "{anomaly}"
+            );
+        }
+    }
+
+    #[test]
+    fn two_writes_of_one_version_are_updates_answered_wrongly() {
+        let shared = Claim {
+            claim: "unique".into(),
+            ..broken("numbering", "shared-version", "key 2: write 3 (version 8)")
+        };
+        assert_eq!(
+            ids("raft", &[shared]),
+            ids("raft", &[broken("log", "double-cas", "cas 1 -> 2")])
+        );
+    }
+
+    #[test]
+    fn the_claim_that_is_drawn_has_its_ops_there() {
+        let mut claim = broken("log", "lost-write", "cas 1 -> 2");
+        let whole = ids("raft", &[claim.clone()]);
+        let ops = std::mem::take(&mut claim.shown_by);
+        let results = RunResults {
+            counterexample: Some(Counterexample {
+                read_mode: "log".into(),
+                model: "linearizable".into(),
+                key: 1,
+                key_name: None,
+                untimed: false,
+                reason: String::new(),
+                ops,
+                answered: Vec::new(),
+                cycle: Vec::new(),
+            }),
+            claims: vec![claim],
+            ..RunResults::default()
+        };
+        assert_eq!(
+            of_results("raft", &crate::samples::as_released(&results))[0].id,
+            whole[0]
+        );
+    }
+
+    #[test]
+    fn reads_that_are_stale_are_one_failure_for_each_read_mode() {
+        let both = ids(
+            "raft",
+            &[
+                broken("lease", "stale-read", "read -> 1"),
+                broken("read-index", "non-monotonic-reads", "key 2: read -> 1"),
+            ],
+        );
+        assert!(both.len() == 2 && both[0] != both[1]);
+        assert_eq!(
+            ids("raft", &[broken("lease", "lost-write", "read -> nil")]),
+            both[..1]
+        );
+        // Two writes side by side, of which a read told the order.
+        let other_shape = Claim {
+            shape: Some("write a | write b > read a".into()),
+            ..broken("lease", "conflicting-order", "read -> 1")
+        };
+        assert_eq!(ids("raft", &[other_shape]), both[..1]);
+    }
+
+    #[test]
+    fn different_failures_stay_apart() {
+        let of = |subject, anomaly, culprit| ids(subject, &[broken("lease", anomaly, culprit)]);
+        let all = [
+            of("raft", "stale-read", "read -> 1"),
+            of("raft", "phantom-value", "read -> 1"),
+            of("raft", "lost-write", "cas 1 -> 2"),
+            of("raft/lease-ignores-drift", "stale-read", "read -> 1"),
+        ];
+        for (at, one) in all.iter().enumerate() {
+            assert!(!all[at + 1..].contains(one), "{at}");
+        }
+    }
+}
