@@ -1,31 +1,31 @@
-//! How long a campaign will take yet, from what its units took so far.
+//! Estimates the remaining time of a campaign from its finished units.
 
 use std::time::Duration;
 
 use crate::campaign::planning::plan::Unit;
 
-/// What finished units took beyond the load that they were planned for: starting, healing, judging, drawing.
+/// The time that finished units took beyond their planned workload: startup, healing, checking and rendering.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Estimate {
-    beyond_load: Vec<Duration>,
+    overheads: Vec<Duration>,
 }
 
 impl Estimate {
-    /// Takes a finished unit into account.
+    /// Records the wall time of a finished unit.
     pub(crate) fn finished(&mut self, unit: &Unit, wall: Duration) {
-        self.beyond_load.push(wall.saturating_sub(unit.time_limit.0));
-        self.beyond_load.sort();
+        self.overheads.push(wall.saturating_sub(unit.time_limit.0));
+        self.overheads.sort();
     }
 
-    /// How long a unit probably takes; before any is finished its load alone, which is too little.
+    /// The expected duration of a unit. Until one has finished, this is only the workload time, an underestimate.
     pub(crate) fn of(&self, unit: &Unit) -> Duration {
-        let median = self.beyond_load.get(self.beyond_load.len() / 2);
+        let median = self.overheads.get(self.overheads.len() / 2);
         unit.time_limit.0 + median.copied().unwrap_or_default()
     }
 
-    /// How long these units take yet, so many side by side; none before any is finished.
+    /// The expected time to run these units, `jobs` at a time. `None` until a unit has finished.
     pub(crate) fn of_all<'a>(&self, units: impl Iterator<Item = &'a Unit>, jobs: usize) -> Option<Duration> {
-        if self.beyond_load.is_empty() {
+        if self.overheads.is_empty() {
             return None;
         }
         let all: Duration = units.map(|unit| self.of(unit)).sum();
@@ -39,13 +39,13 @@ mod tests {
     use crate::campaign::synthetic;
 
     #[test]
-    fn an_estimate_is_the_load_and_the_median_of_the_rest() {
+    fn an_estimate_is_the_workload_time_plus_the_median_overhead() {
         let plan = synthetic::plan("2026-01-31", 10);
         let unit = &plan.units[0];
         let mut estimate = Estimate::default();
         assert_eq!(estimate.of_all(plan.units.iter(), 1), None);
-        for beyond in [3, 1, 90] {
-            estimate.finished(unit, unit.time_limit.0 + Duration::from_secs(beyond));
+        for overhead in [3, 1, 90] {
+            estimate.finished(unit, unit.time_limit.0 + Duration::from_secs(overhead));
         }
         let one = unit.time_limit.0 + Duration::from_secs(3);
         assert_eq!(estimate.of(unit), one);

@@ -1,4 +1,4 @@
-//! All that is told of a night, in whatever form.
+//! The summary of a campaign run, shared by all output formats.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,7 @@ use crate::campaign::storage::results::{Night, Subject, Tally};
 use crate::campaign::tracking::signature_history::{Sighting, State, sightings};
 use crate::failure::{Failure, Result};
 
-/// What makes a command fail, beside a failure of the host, which always does.
+/// Which results make a command fail. A host failure always does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum FailOn {
     /// Bugs that appeared, returned or spread to another test since the baseline
@@ -24,23 +24,23 @@ pub enum FailOn {
     Unknown,
 }
 
-/// A night, and what the nights before say about it.
+/// A campaign run and its comparison with earlier runs.
 #[derive(Clone, Debug)]
 pub struct Findings {
-    /// The night.
+    /// The campaign run.
     pub night: Night,
-    /// Where the runs of the night may be: the folders from which theirs are told.
+    /// The directories that may contain its runs. Run paths are relative to these.
     pub folders: Vec<PathBuf>,
-    /// What was seen of each failure, where other nights are known.
+    /// The history of each failure, if other campaign runs are known.
     pub sightings: Option<Vec<Sighting>>,
-    /// The confirmed findings of clean systems that the baseline does not know; none where there is no baseline.
+    /// The confirmed findings of clean systems that are not in the baseline. `None` if there is no baseline.
     pub new: Option<Vec<String>>,
 }
 
-/// The same as data.
+/// The serialized form of the findings.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
-struct Told<'a> {
+struct Summary<'a> {
     campaign: &'a str,
     night: &'a str,
     plan: &'a str,
@@ -52,71 +52,68 @@ struct Told<'a> {
     signatures: Option<&'a [Sighting]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     new: Option<&'a [String]>,
-    units: Vec<ToldUnit<'a>>,
+    units: Vec<UnitSummary<'a>>,
 }
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
-struct ToldUnit<'a> {
+struct UnitSummary<'a> {
     #[serde(flatten)]
     unit: &'a Unit,
     target: String,
-    /// `not-run` where there is no result.
+    /// `not-run` if there is no result.
     verdict: &'static str,
     result: Option<&'a Record>,
 }
 
 impl Findings {
-    /// Of a night alone, and its folder where it is known.
+    /// The findings of a single campaign run, with its directory if known.
     #[must_use]
-    pub fn of_night(night: Night, folder: Option<&Path>) -> Self {
+    pub fn of_night(night: Night, directory: Option<&Path>) -> Self {
         Self {
             night,
-            folders: folder.map(Path::to_owned).into_iter().collect(),
+            folders: directory.map(Path::to_owned).into_iter().collect(),
             sightings: None,
             new: None,
         }
     }
 
-    /// The results of the nightly run with this name, or of the last one, among all of a campaign, oldest first. A signature
-    /// is new relative to the `baseline`, or else to all earlier runs.
-    pub(crate) fn among(nights: &[Night], night: Option<&str>, baseline: Option<&str>) -> Result<Self> {
-        let names: Vec<String> = nights
-            .iter()
-            .map(|night| night.plan.header.night.clone())
-            .collect();
-        let place = |name: &str| {
+    /// The findings of the campaign run with this label, or of the latest one. `runs` is ordered oldest first. A
+    /// signature is new relative to the `baseline`, or else to all earlier runs.
+    pub(crate) fn among(runs: &[Night], night: Option<&str>, baseline: Option<&str>) -> Result<Self> {
+        let names: Vec<String> = runs.iter().map(|night| night.plan.header.night.clone()).collect();
+        let index_of = |name: &str| {
             crate::names::find("night", name, &names, |known| known)?;
             Ok::<_, Failure>(names.iter().position(|known| known == name).unwrap_or_default())
         };
         let at = match night {
-            Some(name) => place(name)?,
-            None => nights.len() - 1,
+            Some(name) => index_of(name)?,
+            None => runs.len() - 1,
         };
-        let baseline = baseline.map(place).transpose()?;
+        let baseline = baseline.map(index_of).transpose()?;
         if let Some(baseline) = baseline.filter(|baseline| *baseline >= at) {
             return Err(Failure::Usage(format!(
                 "the baseline {} is not earlier than {}",
                 names[baseline], names[at]
             )));
         }
-        let sightings = sightings(&nights[..=at]);
+        let sightings = sightings(&runs[..=at]);
         let is_new = |sighting: &&Sighting| match baseline {
-            // What came back after quiet nights may well be another bug of the same kind.
+            // A failure that returns after quiet runs may be another bug of the same kind.
             Some(baseline) => sighting.first_seen > names[baseline] || sighting.state == State::Regressed,
             None => matches!(sighting.state, State::New | State::Regressed),
         };
-        let night = nights[at].clone();
+        let night = runs[at].clone();
         let clean: Vec<&str> = night
             .clean_records()
             .flat_map(|(_, record)| record.failures())
             .filter(|signature| !signature.is_unconfirmed())
             .map(|signature| signature.id.as_str())
             .collect();
-        let tonight = sightings
+        let current = sightings
             .iter()
             .filter(|sighting| clean.contains(&sighting.signature.id.as_str()));
-        let new = tonight
+        let new = current
             .filter(is_new)
             .map(|sighting| sighting.signature.id.clone())
             .collect();
@@ -128,7 +125,7 @@ impl Findings {
         })
     }
 
-    /// The night's verdict.
+    /// The verdict of the campaign run.
     #[must_use]
     pub fn verdict(&self) -> RunVerdict {
         self.night.verdict()
@@ -136,13 +133,13 @@ impl Findings {
 
     pub(crate) fn data(&self, verdict: RunVerdict, doubts: Vec<String>) -> impl Serialize {
         let header = &self.night.plan.header;
-        let units = self.night.units().map(|(unit, result)| ToldUnit {
+        let units = self.night.units().map(|(unit, result)| UnitSummary {
             unit,
             target: Target::of(unit).name(unit.product()),
             verdict: result.map_or("not-run", |record| verdict_name(record.verdict)),
             result,
         });
-        Told {
+        Summary {
             campaign: &header.campaign,
             night: &header.night,
             plan: &header.hash,
@@ -157,7 +154,7 @@ impl Findings {
     }
 }
 
-/// A verdict by the name that automation relies on.
+/// The stable name of a verdict, which automation relies on.
 pub(crate) fn verdict_name(verdict: RunVerdict) -> &'static str {
     match verdict {
         RunVerdict::Pass => "pass",
@@ -173,7 +170,7 @@ mod tests {
     use crate::campaign::synthetic;
     use crate::exit::Exit;
 
-    /// A night whose clean units show these failures, one each, and pass otherwise.
+    /// A campaign run whose clean units have these failures, one each, and otherwise pass.
     fn night(date: &str, shapes: &[&str]) -> Night {
         let plan = synthetic::plan(date, 8);
         let mut shapes = shapes.iter();
@@ -194,15 +191,15 @@ mod tests {
         Night { plan, records }
     }
 
-    fn exit(nights: &[Night], baseline: Option<&str>, fail_on: FailOn) -> Exit {
-        Findings::of_nights(nights.to_vec(), None, baseline)
+    fn exit(runs: &[Night], baseline: Option<&str>, fail_on: FailOn) -> Exit {
+        Findings::of_nights(runs.to_vec(), None, baseline)
             .unwrap()
             .exit(fail_on)
             .unwrap()
     }
 
     #[test]
-    fn what_is_new_is_told_against_the_baseline() {
+    fn new_failures_are_relative_to_the_baseline() {
         let known = [
             night("2026-01-29", &["a"]),
             night("2026-01-30", &["a", "b"]),
@@ -214,16 +211,16 @@ mod tests {
         assert_eq!(exit(&known, None, FailOn::Violation), Exit::Violation);
         let new = [night("2026-01-30", &["a"]), night("2026-01-31", &["a", "c"])];
         assert_eq!(exit(&new, None, FailOn::New), Exit::Violation);
-        // A planted bug that shows itself for the first time is no new violation.
-        let planted = [night("2026-01-31", &[])];
-        assert_eq!(exit(&planted, None, FailOn::New), Exit::Pass);
-        assert_eq!(exit(&planted, None, FailOn::Unknown), Exit::Pass);
+        // The first detection of a mutant is not a new violation.
+        let mutant_only = [night("2026-01-31", &[])];
+        assert_eq!(exit(&mutant_only, None, FailOn::New), Exit::Pass);
+        assert_eq!(exit(&mutant_only, None, FailOn::Unknown), Exit::Pass);
     }
 
     #[test]
-    fn what_comes_back_after_quiet_nights_is_new_whatever_the_baseline_knows() {
+    fn a_regression_is_new_regardless_of_the_baseline() {
         let quiet = |date| night(date, &["b"]);
-        let nights = [
+        let runs = [
             night("2026-01-27", &["a", "b"]),
             quiet("2026-01-28"),
             quiet("2026-01-29"),
@@ -231,10 +228,10 @@ mod tests {
             night("2026-01-31", &["a", "b"]),
         ];
         for baseline in [None, Some("2026-01-27"), Some("2026-01-30")] {
-            assert_eq!(exit(&nights, baseline, FailOn::New), Exit::Violation);
+            assert_eq!(exit(&runs, baseline, FailOn::New), Exit::Violation);
             assert_eq!(
                 exit(
-                    &nights[..4],
+                    &runs[..4],
                     baseline.filter(|night| *night < "2026-01-30"),
                     FailOn::New
                 ),
@@ -244,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_of_the_host_and_a_violation_without_signature_always_count() {
+    fn a_host_failure_and_a_violation_without_a_signature_always_count() {
         let mut failed = night("2026-01-31", &[]);
         let unit = failed.plan.units[0].clone();
         let record = |verdict| {
@@ -264,25 +261,29 @@ mod tests {
     }
 
     #[test]
-    fn a_night_on_which_nothing_was_run_never_passes() {
-        let mut dead = night("2026-01-31", &[]);
-        dead.records.fill(None);
+    fn a_campaign_run_without_results_never_passes() {
+        let mut not_run = night("2026-01-31", &[]);
+        not_run.records.fill(None);
         for fail_on in [FailOn::New, FailOn::Violation, FailOn::Unknown] {
-            assert_eq!(exit(&[dead.clone()], None, fail_on), Exit::Unknown, "{fail_on:?}");
+            assert_eq!(
+                exit(&[not_run.clone()], None, fail_on),
+                Exit::Unknown,
+                "{fail_on:?}"
+            );
         }
     }
 
     #[test]
-    fn nights_that_are_not_there_are_refused() {
-        let nights = [night("2026-01-30", &[]), night("2026-01-31", &[])];
-        let refused = |night, baseline| {
-            Findings::of_nights(nights.to_vec(), night, baseline)
+    fn unknown_runs_and_invalid_baselines_are_rejected() {
+        let runs = [night("2026-01-30", &[]), night("2026-01-31", &[])];
+        let rejection = |night, baseline| {
+            Findings::of_nights(runs.to_vec(), night, baseline)
                 .unwrap_err()
                 .to_string()
         };
-        assert!(refused(Some("2026-01-13"), None).contains("unknown night"));
-        assert!(refused(None, Some("2026-01-31")).contains("is not earlier"));
-        let alone = Findings::of_night(nights[0].clone(), None);
+        assert!(rejection(Some("2026-01-13"), None).contains("unknown night"));
+        assert!(rejection(None, Some("2026-01-31")).contains("is not earlier"));
+        let alone = Findings::of_night(runs[0].clone(), None);
         assert!(
             alone
                 .exit(FailOn::New)

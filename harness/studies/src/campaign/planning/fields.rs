@@ -1,4 +1,4 @@
-//! Unknown keys of a file, with the nearest known one.
+//! Reports an unknown key in a file and suggests the nearest known key.
 
 use serde::Deserialize;
 use serde::de::{self, Deserializer, Visitor};
@@ -7,16 +7,16 @@ use serde::forward_to_deserialize_any;
 use crate::failure::Failure;
 use crate::names;
 
-/// The names of the fields that `T` is read from: what its `Deserialize` asks for, so that they cannot be out of step.
+/// The field names of `T`. They come from its `Deserialize` implementation, so they always match it.
 pub(crate) fn fields_of<T: for<'de> Deserialize<'de>>() -> &'static [&'static str] {
-    match T::deserialize(Asked) {
+    match T::deserialize(FieldProbe) {
         Err(Fields(fields)) => fields,
         Ok(_) => &[],
     }
 }
 
-/// The failure for the first key of `table` that `T` does not have; `what` is the table, `a matrix`. Those of `elsewhere` are known, and
-/// not offered: they are refused with the place where they belong.
+/// The error for the first key of `table` that `T` does not have. `what` names the table, such as `a matrix`. The keys
+/// in `elsewhere` are known but not suggested, because a separate error states where they belong.
 pub(crate) fn unknown_key<T: for<'de> Deserialize<'de>>(
     what: &str,
     table: &toml::Table,
@@ -31,8 +31,8 @@ pub(crate) fn unknown_key<T: for<'de> Deserialize<'de>>(
     ))
 }
 
-/// Answers a request for a struct by its fields, as an error.
-struct Asked;
+/// A deserializer that returns the field names of the requested struct as its error.
+struct FieldProbe;
 
 #[derive(Debug)]
 struct Fields(&'static [&'static str]);
@@ -51,7 +51,7 @@ impl de::Error for Fields {
     }
 }
 
-impl<'de> Deserializer<'de> for Asked {
+impl<'de> Deserializer<'de> for FieldProbe {
     type Error = Fields;
 
     fn deserialize_any<V: Visitor<'de>>(self, _visitor: V) -> Result<V::Value, Fields> {

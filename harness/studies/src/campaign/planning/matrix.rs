@@ -1,4 +1,4 @@
-//! From a matrix to its units.
+//! Expands a matrix into units.
 
 use clap::{Args as _, Command, FromArgMatches as _};
 use splitbrain_systems::{MutantInfo, Venue};
@@ -13,10 +13,10 @@ use crate::options::TestOptions;
 use crate::rerun;
 use crate::test_file::Test;
 
-/// How faults are said to be none.
+/// The nemesis name that disables fault injection.
 const NO_NEMESIS: &str = "none";
 
-/// The units of a matrix, each with the number of its seed among the seeds.
+/// The units of a matrix, each with the index of its seed.
 pub(crate) fn units(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<(usize, Unit)>> {
     if matrix.systems.is_empty() {
         return Err(Failure::Usage(
@@ -26,28 +26,28 @@ pub(crate) fn units(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<(usi
     let seeds = seeds(matrix, first_seed)?;
     let mut units = Vec::new();
     for options in cells(matrix)? {
-        // The seed decides when faults strike, not whether the options go together.
+        // The seed affects when faults are injected, not whether the options are compatible.
         let seeded = TestOptions {
             seed: seeds.first().copied(),
             ..options.clone()
         };
         let test = config::configure(seeded)?;
         crate::system_files::warn_of_inline_key(&test);
-        let own = test.spec();
-        let described_by = own
-            .and_then(|own| own.path())
+        let spec = test.spec();
+        let described_by = spec
+            .and_then(|spec| spec.path())
             .map(PlannedFile::read)
             .transpose()?;
         let all_read_modes = options.read_mode.is_empty();
-        let of_cell = seeds
+        let cell_units = seeds
             .iter()
             .map(|seed| unit(&test, described_by.as_ref(), all_read_modes, *seed));
-        units.extend(of_cell.enumerate());
+        units.extend(cell_units.enumerate());
     }
     Ok(units)
 }
 
-/// How many units a matrix has, of which some may be the same.
+/// The number of units in a matrix, including duplicates.
 pub(crate) fn count(matrix: &Matrix, first_seed: Option<u64>) -> Result<usize> {
     let seeds = seeds(matrix, first_seed)?;
     // Counted without being built: a few short lists can multiply to more cells than fit in memory.
@@ -89,8 +89,8 @@ fn seeds(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<u64>> {
 fn cells(matrix: &Matrix) -> Result<Vec<TestOptions>> {
     let mut cells = Vec::new();
     for subject in &matrix.systems {
-        let of_subject = of_subject(matrix, subject)?;
-        for options in of_subject {
+        let subject_options = subject_options(matrix, subject)?;
+        for options in subject_options {
             for workload in choices(&matrix.workloads) {
                 for nodes in choices(&matrix.nodes) {
                     for observers in choices(&matrix.observers) {
@@ -108,8 +108,8 @@ fn cells(matrix: &Matrix) -> Result<Vec<TestOptions>> {
     Ok(cells)
 }
 
-/// The options of a system or a planted bug, with the faults and their timing.
-fn of_subject(matrix: &Matrix, subject: &str) -> Result<Vec<TestOptions>> {
+/// The options for a system or mutant, for each combination of faults and timing.
+fn subject_options(matrix: &Matrix, subject: &str) -> Result<Vec<TestOptions>> {
     let (system, info) = catalog::subject(subject)?;
     let base = TestOptions {
         system: Some(catalog::reference(system)),
@@ -132,7 +132,7 @@ fn of_subject(matrix: &Matrix, subject: &str) -> Result<Vec<TestOptions>> {
     let mut all = Vec::new();
     for nemesis in nemeses {
         for timing in choices(&matrix.timing) {
-            // A run without faults has no timing of faults, and is the same run in both.
+            // Timing does not affect a run without faults.
             let has_faults = !nemesis.is_empty() && nemesis != [NO_NEMESIS];
             all.push(TestOptions {
                 nemesis: nemesis.clone(),
@@ -144,7 +144,7 @@ fn of_subject(matrix: &Matrix, subject: &str) -> Result<Vec<TestOptions>> {
     Ok(all)
 }
 
-/// Each of a list; of an empty one the default.
+/// Each element of a list, or a single `None` (the default) if the list is empty.
 fn choices<T: Clone>(list: &[T]) -> Vec<Option<T>> {
     if list.is_empty() {
         vec![None]
@@ -157,19 +157,19 @@ fn faults_of(info: &MutantInfo) -> Vec<String> {
     info.nemesis.split(',').map(str::to_owned).collect()
 }
 
-/// The options of `run` that the recipe of a planted bug adds. Variables of the environment are no part of it.
+/// The `run` options that a mutant's recipe adds. Environment variables are ignored.
 fn recipe(info: &MutantInfo) -> Result<TestOptions> {
     let command = TestOptions::augment_args(Command::new("recipe").no_binary_name(true));
     let command = command.mut_args(|argument| argument.env(None::<&'static str>));
-    let broken = |error: clap::Error| Failure::Usage(format!("the recipe of {}: {error}", info.name));
-    let matches = command.try_get_matches_from(info.args).map_err(broken)?;
-    TestOptions::from_arg_matches(&matches).map_err(broken)
+    let invalid = |error: clap::Error| Failure::Usage(format!("the recipe of {}: {error}", info.name));
+    let matches = command.try_get_matches_from(info.args).map_err(invalid)?;
+    TestOptions::from_arg_matches(&matches).map_err(invalid)
 }
 
 /// The unit that runs a test with another seed.
 fn unit(test: &Test, described_by: Option<&PlannedFile>, all_read_modes: bool, seed: u64) -> Unit {
-    // The id includes the time limit also if the run derives its own, as the ids in released databases do. That of the
-    // default schedule depends on the seed, which a cell must not.
+    // The ID includes the time limit even if the run derives it, to match the IDs in released databases. The default
+    // schedule is the exception: its limit depends on the seed, and a cell must not.
     let mut with_limit = test.clone();
     with_limit.has_derived_time_limit &= test.is_paced();
     let shared = |test: &Test| {
@@ -179,9 +179,9 @@ fn unit(test: &Test, described_by: Option<&PlannedFile>, all_read_modes: bool, s
     };
     let with_seed =
         |arguments: &[(&'static str, String)]| [arguments, &[("seed", seed.to_string())]].concat();
-    let of_cell = shared(&with_limit);
+    let cell_arguments = shared(&with_limit);
     let text = |(flag, value): &(&str, String)| format!("--{flag}={value}");
-    // Known by what a file says, not by where it lies.
+    // A system file is identified by its contents, not by its path.
     let id = |arguments: &[(&str, String)]| {
         Unit::id_of(arguments.iter().map(|argument| match (argument.0, described_by) {
             ("system", Some(file)) => text(&("system", file.sha256.clone())),
@@ -190,8 +190,8 @@ fn unit(test: &Test, described_by: Option<&PlannedFile>, all_read_modes: bool, s
     };
     let count = |nodes: usize| u16::try_from(nodes).unwrap_or(u16::MAX);
     Unit {
-        id: id(&with_seed(&of_cell)),
-        cell: id(&of_cell),
+        id: id(&with_seed(&cell_arguments)),
+        cell: id(&cell_arguments),
         system: test.system.clone(),
         mutant: test.mutant.clone(),
         read_modes: test.read_mode_names(),
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_unit_is_the_run_that_its_arguments_give() {
+    fn a_unit_matches_its_arguments() {
         let text =
             "systems = [\"raft/answer-before-commit\"]\nseeds = [18446744073709551]\ntime-limit = \"5s\"";
         let unit = matrix(text).unwrap().remove(0).1;
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn every_planted_bug_that_processes_show_can_be_planned_by_its_recipe() {
+    fn every_process_mutant_can_be_planned_from_its_recipe() {
         for system in systems() {
             for mutant in system.mutants() {
                 let text = format!(
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_system_of_ones_own_is_known_by_what_its_file_says() {
+    fn a_custom_system_is_identified_by_its_file_contents() {
         let root = tempfile::tempdir().unwrap();
         let file = root.path().join("system.toml");
         let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/primary-copy/system.toml");
@@ -323,12 +323,12 @@ mod tests {
 
         let line = format!("splitbrain run {}", planned.arguments.join(" "));
         let mut test = config::configure(TestOptions::from_command(&line).unwrap()).unwrap();
-        let elsewhere = PlannedFile {
+        let relocated = PlannedFile {
             path: "/elsewhere/system.toml".into(),
             ..known.clone()
         };
-        test.own_system.as_mut().unwrap().file.clone_from(&elsewhere.path);
-        let moved = unit(&test, Some(&elsewhere), true, 1);
+        test.own_system.as_mut().unwrap().file.clone_from(&relocated.path);
+        let moved = unit(&test, Some(&relocated), true, 1);
         assert_eq!((&moved.id, &moved.cell), (&planned.id, &planned.cell));
         assert!(
             moved
@@ -337,17 +337,17 @@ mod tests {
         );
 
         fs::write(&file, "changed").unwrap();
-        let refused = known.check().unwrap_err().to_string();
+        let message = known.check().unwrap_err().to_string();
         assert!(
-            refused.contains("changed after the campaign was planned"),
-            "{refused}"
+            message.contains("changed after the campaign was planned"),
+            "{message}"
         );
         let changed = PlannedFile::read(&file).unwrap();
         assert_ne!(unit(&test, Some(&changed), true, 1).id, planned.id);
     }
 
     #[test]
-    fn what_cannot_be_is_refused() {
+    fn invalid_matrices_are_rejected() {
         let cases = [
             ("systems = [\"roft\"]", "did you mean `raft`"),
             (

@@ -1,13 +1,13 @@
-//! Which part of a plan this machine runs.
+//! Selects the shard of a plan that this machine runs.
 //!
-//! Schedulers that start the same job many times tell each copy its number by a variable. Where none is given on the
-//! command line, these are recognised:
+//! Schedulers that start several copies of a job pass each copy its index in an environment variable. If the command
+//! line gives no partition, these variables are used:
 //!
-//! | scheduler | number | of how many |
+//! | scheduler | index | count |
 //! |---|---|---|
 //! | any, and GitHub matrices | `SPLITBRAIN_PARTITION_INDEX`, from 0 | `SPLITBRAIN_PARTITION_COUNT` |
-//! | Kubernetes Indexed Job | `JOB_COMPLETION_INDEX`, from 0 | `SPLITBRAIN_PARTITION_COUNT`: Kubernetes does not tell it |
-//! | Slurm array | `SLURM_ARRAY_TASK_ID`, from `SLURM_ARRAY_TASK_MIN` to `..._MAX` in steps of `..._STEP` | `SLURM_ARRAY_TASK_COUNT` |
+//! | Kubernetes Indexed Job | `JOB_COMPLETION_INDEX`, from 0 | `SPLITBRAIN_PARTITION_COUNT` (set it yourself) |
+//! | Slurm array | `SLURM_ARRAY_TASK_ID`, from `..._MIN` to `..._MAX` by `..._STEP` | `SLURM_ARRAY_TASK_COUNT` |
 //! | Buildkite | `BUILDKITE_PARALLEL_JOB`, from 0 | `BUILDKITE_PARALLEL_JOB_COUNT` |
 
 use std::fmt;
@@ -15,7 +15,7 @@ use std::str::FromStr;
 
 use crate::failure::{Failure, Result};
 
-/// The `index`-th of `count` parts, counted from 0. Units are dealt out like cards, so that each part has some of all.
+/// Shard `index` of `count`, counted from 0. Units are assigned round-robin, so each shard gets a mix of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Partition {
     index: usize,
@@ -23,20 +23,20 @@ pub struct Partition {
 }
 
 impl Partition {
-    /// All of it.
+    /// The entire plan.
     pub const WHOLE: Self = Self { index: 0, count: 1 };
 
     fn new(index: usize, count: usize) -> Option<Self> {
         (index < count).then_some(Self { index, count })
     }
 
-    /// Whether the unit at this place of the plan is in it.
+    /// Whether the unit at this index of the plan belongs to the shard.
     #[must_use]
-    pub fn has(self, place: usize) -> bool {
-        place % self.count == self.index
+    pub fn has(self, unit_index: usize) -> bool {
+        unit_index % self.count == self.index
     }
 
-    /// The part that the scheduler of this job tells, and which scheduler that is; none where there is none.
+    /// The shard that the job's scheduler assigns, and the scheduler's name. `None` if there is no scheduler.
     ///
     /// # Errors
     /// [`Failure::Usage`] if its variables contradict each other or are incomplete.
@@ -50,11 +50,21 @@ impl Partition {
                 Failure::Usage(format!("{name} is `{text}`, which is not a non-negative integer"))
             })
         };
-        let ours = "SPLITBRAIN_PARTITION_COUNT";
+        let count_variable = "SPLITBRAIN_PARTITION_COUNT";
         let found = if let Some(index) = number("SPLITBRAIN_PARTITION_INDEX")? {
-            Some((index, number(ours)?, ours, "SPLITBRAIN_PARTITION_INDEX"))
+            Some((
+                index,
+                number(count_variable)?,
+                count_variable,
+                "SPLITBRAIN_PARTITION_INDEX",
+            ))
         } else if let Some(index) = number("JOB_COMPLETION_INDEX")? {
-            Some((index, number(ours)?, ours, "a Kubernetes Indexed Job"))
+            Some((
+                index,
+                number(count_variable)?,
+                count_variable,
+                "a Kubernetes Indexed Job",
+            ))
         } else if let Some(id) = number("SLURM_ARRAY_TASK_ID")? {
             let first = number("SLURM_ARRAY_TASK_MIN")?.unwrap_or(0);
             let step = number("SLURM_ARRAY_TASK_STEP")?.unwrap_or(1).max(1);
@@ -65,16 +75,16 @@ impl Partition {
             if span.is_some() && count.is_some() && span != count {
                 return Err(Failure::Usage(format!(
                     "the tasks of this Slurm array are not consecutive, as happens when some tasks are resubmitted, \
-                     so the shard of task {id} is unknown; set SPLITBRAIN_PARTITION_INDEX (from 0) and {ours}"
+                     so the shard of task {id} is unknown; set SPLITBRAIN_PARTITION_INDEX (from 0) and {count_variable}"
                 )));
             }
             Some((index, count, name, "a Slurm array"))
         } else if let Some(index) = number("BUILDKITE_PARALLEL_JOB")? {
             let count = "BUILDKITE_PARALLEL_JOB_COUNT";
             Some((index, number(count)?, count, "Buildkite"))
-        } else if number(ours)?.is_some() {
+        } else if number(count_variable)?.is_some() {
             return Err(Failure::Usage(format!(
-                "{ours} gives the number of shards, but the shard index is missing; set SPLITBRAIN_PARTITION_INDEX (from 0)"
+                "{count_variable} gives the number of shards, but the shard index is missing; set SPLITBRAIN_PARTITION_INDEX (from 0)"
             )));
         } else {
             None
@@ -173,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn half_told_and_impossible_parts_are_refused_with_the_variable() {
+    fn incomplete_and_invalid_shards_are_rejected_with_the_cause() {
         let cases: &[(&Variables, &str)] = &[
             (&[("JOB_COMPLETION_INDEX", "0")], "set SPLITBRAIN_PARTITION_COUNT"),
             (
@@ -212,11 +222,12 @@ mod tests {
     }
 
     #[test]
-    fn every_unit_is_in_one_part() {
+    fn every_unit_is_in_exactly_one_shard() {
         for count in 1..7 {
-            for place in 0..50 {
-                let parts = (0..count).filter(|index| Partition::new(*index, count).unwrap().has(place));
-                assert_eq!(parts.count(), 1);
+            for unit_index in 0..50 {
+                let shards =
+                    (0..count).filter(|index| Partition::new(*index, count).unwrap().has(unit_index));
+                assert_eq!(shards.count(), 1);
             }
         }
         for bad in [

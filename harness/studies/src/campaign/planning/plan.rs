@@ -1,7 +1,8 @@
-//! The plan: what a campaign runs on one night, fixed before the first run and never changed.
+//! Creates the plan of a campaign run. `first_seed`, if given, overrides the first seed of every matrix that uses
+//! consecutive seeds.
 //!
-//! `plan.jsonl` has a header line and a line for each unit. The header carries the hash of all that the file says, so that
-//! a plan that was changed or cut off is found out, and results can say which plan they belong to.
+//! `plan.jsonl` has a header line and one line per unit. The header contains a hash of the file, which detects a
+//! modified or truncated plan and lets results refer to their plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -21,18 +22,18 @@ use crate::output::hex;
 use crate::rerun::quoted;
 use crate::units::{Span, Timing};
 
-/// What the first line says the file is.
+/// The format name in the header.
 const FORMAT: &str = "splitbrain-plan";
 /// The version of the format.
 const VERSION: u32 = 2;
-/// That of a plan without searches, which are all that the later one adds.
-const VERSION_OF_RUNS: u32 = 1;
-/// Digits of a unit's id: 64 bits, by which no two of a campaign's units will ever meet.
+/// The version of a plan without hunts. Version 2 adds only hunts.
+const VERSION_WITHOUT_HUNTS: u32 = 1;
+/// Hex digits in a unit ID. With 64 bits, collisions within a campaign are negligible.
 const ID_DIGITS: usize = 16;
-/// More units than this no campaign runs: at ten seconds each they would take a machine eleven days.
+/// The maximum number of units. At ten seconds each, they would take one machine eleven days.
 pub(crate) const UNITS_MAX: usize = 100_000;
 
-/// The first line.
+/// The first line of the plan file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     /// Always `splitbrain-plan`.
@@ -43,49 +44,49 @@ pub struct Header {
     pub hash: String,
     /// The campaign's name.
     pub campaign: String,
-    /// The night, `2026-01-31`.
+    /// The label of the campaign run, such as `2026-01-31`.
     pub night: String,
-    /// How many units follow.
+    /// The number of units in the plan.
     pub units: usize,
-    /// How long all runs may take together on one machine.
+    /// The time budget for all runs on one machine.
     pub budget: Option<Span>,
-    /// What the campaign must reach to pass.
+    /// The thresholds that the campaign must meet to pass.
     pub thresholds: Thresholds,
 }
 
-/// One run to be.
+/// One planned run or hunt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unit {
-    /// The hash of what it runs: the same unit has the same id every night.
+    /// The hash of its arguments. It is stable across campaign runs.
     pub id: String,
-    /// The hash of what it runs but for the seed.
+    /// The hash of its arguments without the seed.
     pub cell: String,
     /// The system.
     pub system: String,
-    /// Its planted bug, without the system's name.
+    /// The mutant, without the system's name.
     pub mutant: Option<String>,
     /// The read modes.
     pub read_modes: Vec<String>,
     /// The workload.
     pub workload: String,
-    /// The kinds of fault.
+    /// The fault types.
     pub nemesis: Vec<String>,
-    /// How many nodes vote.
+    /// The number of voting nodes.
     pub nodes: u16,
-    /// How many observe.
+    /// The number of observers.
     pub observers: u16,
-    /// When faults strike.
+    /// When faults are injected.
     pub(crate) timing: Timing,
-    /// How long load runs.
+    /// The duration of the workload.
     pub time_limit: Span,
     /// The seed.
     pub seed: u64,
-    /// The arguments of `splitbrain run`, all but the store and the name.
+    /// The arguments of `splitbrain run`, except the store and the name.
     pub arguments: Vec<String>,
-    /// The file that describes the system, where one does.
+    /// The system file, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub described_by: Option<PlannedFile>,
-    /// Whether it is a search for unknown bugs: then the arguments are those of `splitbrain hunt`.
+    /// Whether it is a hunt for unknown bugs. If so, the arguments are those of `splitbrain hunt`.
     #[serde(default, skip_serializing_if = "is_false")]
     pub is_search: bool,
 }
@@ -96,11 +97,11 @@ fn is_false(value: &bool) -> bool {
 }
 
 impl Unit {
-    /// The id that belongs to these arguments of `run`.
+    /// The ID for these `run` arguments.
     pub(crate) fn id_of(arguments: impl IntoIterator<Item = String>) -> String {
         let mut hash = Sha256::new();
         for argument in arguments {
-            // Arguments hold no NUL: this tells ["ab", "c"] from ["a", "bc"].
+            // Arguments contain no NUL, so this separator distinguishes ["ab", "c"] from ["a", "bc"].
             hash.update(&argument);
             hash.update([0]);
         }
@@ -109,7 +110,7 @@ impl Unit {
         id
     }
 
-    /// What is tested: `raft`, or `raft/commit-older-term`.
+    /// The system or mutant under test: `raft` or `raft/commit-older-term`.
     #[must_use]
     pub fn subject(&self) -> String {
         match &self.mutant {
@@ -123,7 +124,7 @@ impl Unit {
         self.system.split_once('@').map_or(&self.system, |(name, _)| name)
     }
 
-    /// The command of the program that it is.
+    /// The subcommand that runs the unit.
     pub(crate) fn verb(&self) -> &'static str {
         match self.is_search {
             true => "hunt",
@@ -131,14 +132,14 @@ impl Unit {
         }
     }
 
-    /// The whole command, as a person would type it.
+    /// The complete command line, quoted for a shell.
     pub(crate) fn command(&self) -> String {
         let words: Vec<String> = self.arguments.iter().map(|word| quoted(word)).collect();
         format!("splitbrain {} {}", self.verb(), words.join(" "))
     }
 
-    /// What it runs under, in a line: `partition+kill targeted, 5 nodes, register, 30s`, and what is asked of it where that is not
-    /// all that its read modes claim: `lease as legal`.
+    /// The test conditions on one line: `partition+kill targeted, 5 nodes, register, 30s`. Includes the read modes and
+    /// the model if they are not the defaults: `lease as legal`.
     #[must_use]
     pub fn conditions(&self) -> String {
         let mut parts = vec![self.faults(), self.cluster(), self.workload.clone()];
@@ -153,7 +154,7 @@ impl Unit {
         parts.join(", ")
     }
 
-    /// The model by which all its read modes are judged, where that is not what each of them claims.
+    /// The model that all read modes are checked against, if it overrides their own claims.
     #[must_use]
     pub fn claim(&self) -> Option<&str> {
         self.argument("claim")
@@ -164,7 +165,7 @@ impl Unit {
         arguments.find_map(|argument| argument.strip_prefix("--")?.strip_prefix(name)?.strip_prefix('='))
     }
 
-    /// Its faults and when they strike: `partition+kill targeted`.
+    /// Its faults and their timing: `partition+kill targeted`.
     #[must_use]
     pub fn faults(&self) -> String {
         let kinds = self.nemesis.join("+");
@@ -194,21 +195,21 @@ impl Unit {
     }
 }
 
-/// A plan, which is in order.
+/// A validated plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// The first line.
+    /// The first line of the plan file.
     pub header: Header,
-    /// The units, in the order in which they are begun.
+    /// The units, in start order.
     pub units: Vec<Unit>,
 }
 
 impl Plan {
-    /// The plan of a campaign for a night. Where `first_seed` is given it replaces that of every matrix that counts its
-    /// seeds up.
+    /// Creates the plan of a campaign run. `first_seed`, if given, overrides the first seed of every matrix that uses
+    /// consecutive seeds.
     ///
     /// # Errors
-    /// [`Failure::Usage`] if the file asks for what cannot be, or for nothing.
+    /// [`Failure::Usage`] if the campaign is invalid or has no units.
     pub fn make(file: &CampaignFile, night: &str, first_seed: Option<u64>) -> Result<Self> {
         check_night(night)?;
         check_size(file, first_seed)?;
@@ -218,10 +219,10 @@ impl Plan {
                 .map_err(|failure| Failure::Usage(format!("in matrix {number}: {failure}")))?;
             units.extend(of_matrix);
         }
-        // Last: they take what time a night has left.
-        let searches = hunts::units(file, night, first_seed)?;
-        units.extend(searches.into_iter().map(|unit| (usize::MAX, unit)));
-        separate_namesakes(&mut units)?;
+        // Hunts run last and use the remaining time.
+        let hunt_units = hunts::units(file, night, first_seed)?;
+        units.extend(hunt_units.into_iter().map(|unit| (usize::MAX, unit)));
+        disambiguate_system_names(&mut units)?;
         let mut seen = BTreeSet::new();
         let all = units.len();
         units.retain(|(_, unit)| seen.insert(unit.id.clone()));
@@ -237,12 +238,12 @@ impl Plan {
                 output::plural((all - units.len()) as u64, "unit")
             ));
         }
-        // By seeds first: a night that is cut short has then tried everything some times, not some things always.
+        // Order by seed index, so that a run that stops early has covered all cells evenly.
         units.sort_by_key(|(repeat, _)| *repeat);
         let header = Header {
             format: FORMAT.to_owned(),
             version: match file.hunt.is_empty() {
-                true => VERSION_OF_RUNS,
+                true => VERSION_WITHOUT_HUNTS,
                 false => VERSION,
             },
             hash: String::new(),
@@ -270,20 +271,20 @@ impl Plan {
         text
     }
 
-    /// The plan in a file.
+    /// Reads a plan from a file.
     ///
     /// # Errors
-    /// [`Failure::Input`] if it cannot be read, is none, was changed, was cut off, or is from a newer version.
+    /// [`Failure::Input`] if it is unreadable, not a plan, modified, truncated, or from a newer version.
     pub fn read(path: &Path) -> Result<Self> {
         let fail = |error: &dyn std::fmt::Display| Failure::Input(format!("{}: {error}", path.display()));
         let text = fs::read_to_string(path).map_err(|error| fail(&error))?;
         Self::parse(&text).map_err(|problem| fail(&problem))
     }
 
-    /// The plan in a text.
+    /// Parses a plan.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// A message that states why the plan is invalid.
     pub fn parse(text: &str) -> std::result::Result<Self, String> {
         #[derive(Deserialize)]
         struct Kind {
@@ -320,11 +321,11 @@ impl Plan {
         Ok(plan)
     }
 
-    /// The hash of all that the plan says, but for the hash itself.
+    /// The hash of the plan, excluding the hash field.
     fn content_hash(&self) -> String {
-        let mut bare = self.clone();
-        bare.header.hash = String::new();
-        sha256(bare.text().as_bytes())
+        let mut unhashed = self.clone();
+        unhashed.header.hash = String::new();
+        sha256(unhashed.text().as_bytes())
     }
 }
 
@@ -339,7 +340,7 @@ fn line(value: &impl Serialize) -> String {
 
 /// Results and signatures are grouped by system name, so different systems need different names. A file that shares its
 /// name with a built-in system of the same campaign gets a suffix.
-fn separate_namesakes(units: &mut [(usize, Unit)]) -> Result<()> {
+fn disambiguate_system_names(units: &mut [(usize, Unit)]) -> Result<()> {
     let built_in = units.iter().filter(|(_, unit)| unit.described_by.is_none());
     let built_in: BTreeSet<String> = built_in.map(|(_, unit)| unit.system.clone()).collect();
     let mut files = BTreeMap::new();
@@ -362,7 +363,7 @@ fn separate_namesakes(units: &mut [(usize, Unit)]) -> Result<()> {
     Ok(())
 }
 
-/// Refuses more units than anybody runs, before they are made and fill the memory.
+/// Rejects a campaign with too many units before building them exhausts memory.
 fn check_size(file: &CampaignFile, first_seed: Option<u64>) -> Result<()> {
     let mut units = 0_usize;
     for (number, matrix) in (1..).zip(&file.matrix) {
@@ -379,8 +380,8 @@ fn check_size(file: &CampaignFile, first_seed: Option<u64>) -> Result<()> {
     )))
 }
 
-/// Whether the calendar has such a day.
-fn is_day(year: &str, month: &str, day: &str) -> bool {
+/// Whether this is a valid calendar date.
+fn is_valid_date(year: &str, month: &str, day: &str) -> bool {
     let number = |text: &str| text.parse::<u32>().unwrap_or_default();
     let (year, month, day) = (number(year), number(month), number(day));
     let is_leap_year = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
@@ -394,20 +395,20 @@ fn is_day(year: &str, month: &str, day: &str) -> bool {
     (1..=days).contains(&day)
 }
 
-/// Nights are ordered by their names, so these must be dates. A second campaign on one day says `2026-01-31.2`, or each of
-/// them when it began, `2026-01-31.0117`.
+/// Campaign runs are ordered by label, so labels must be dates. Several runs on one day add a counter, `2026-01-31.2`,
+/// or their start time, `2026-01-31.0117`.
 pub(crate) fn check_night(night: &str) -> Result<()> {
     let date = night.split('.').next().unwrap_or_default();
     let parts: Vec<&str> = date.split('-').collect();
     let digits = |part: &str, count| part.len() == count && part.bytes().all(|byte| byte.is_ascii_digit());
     let is_date = matches!(parts[..], [year, month, day]
-        if digits(year, 4) && digits(month, 2) && digits(day, 2) && is_day(year, month, day));
+        if digits(year, 4) && digits(month, 2) && digits(day, 2) && is_valid_date(year, month, day));
     let rest = night.get(date.len()..).unwrap_or_default();
-    let is_counted = match rest.strip_prefix('.') {
+    let has_valid_suffix = match rest.strip_prefix('.') {
         Some(count) => digits(count, 1) || digits(count, 4),
         None => true,
     };
-    if is_date && is_counted {
+    if is_date && has_valid_suffix {
         return Ok(());
     }
     Err(Failure::Usage(format!(
@@ -428,42 +429,42 @@ mod tests {
     }
 
     #[test]
-    fn a_plan_reads_back_as_it_was_written_and_is_the_same_each_time() {
-        let made = plan(FILE).unwrap();
-        assert_eq!(made.units.len(), 2 * 2 * 2 * 3);
-        assert_eq!(Plan::parse(&made.text()).unwrap(), made);
-        assert_eq!(plan(FILE).unwrap().text(), made.text());
-        let ids: BTreeSet<_> = made.units.iter().map(|unit| &unit.id).collect();
-        assert_eq!(ids.len(), made.units.len());
-        let cells: BTreeSet<_> = made.units.iter().map(|unit| &unit.cell).collect();
+    fn a_plan_round_trips_and_is_deterministic() {
+        let original = plan(FILE).unwrap();
+        assert_eq!(original.units.len(), 2 * 2 * 2 * 3);
+        assert_eq!(Plan::parse(&original.text()).unwrap(), original);
+        assert_eq!(plan(FILE).unwrap().text(), original.text());
+        let ids: BTreeSet<_> = original.units.iter().map(|unit| &unit.id).collect();
+        assert_eq!(ids.len(), original.units.len());
+        let cells: BTreeSet<_> = original.units.iter().map(|unit| &unit.cell).collect();
         assert_eq!(cells.len(), 8);
     }
 
     #[test]
-    fn a_unit_has_the_same_id_on_another_night_and_in_another_campaign() {
-        let made = plan(FILE).unwrap();
+    fn unit_ids_are_stable_across_dates_and_campaigns() {
+        let original = plan(FILE).unwrap();
         let smaller = FILE
             .replace("name = \"x\"", "name = \"y\"")
             .replace("nodes = [3, 5]", "nodes = [5]");
         let other = Plan::make(&CampaignFile::parse(&smaller).unwrap(), "2026-02-01", None).unwrap();
-        assert_ne!(made.header.hash, other.header.hash);
-        assert!(other.units.iter().all(|unit| made.units.contains(unit)));
+        assert_ne!(original.header.hash, other.header.hash);
+        assert!(other.units.iter().all(|unit| original.units.contains(unit)));
     }
 
     #[test]
     fn every_cell_is_tried_once_before_any_is_tried_twice() {
-        let made = plan(FILE).unwrap();
-        let first: BTreeSet<_> = made.units[..8].iter().map(|unit| &unit.cell).collect();
+        let original = plan(FILE).unwrap();
+        let first: BTreeSet<_> = original.units[..8].iter().map(|unit| &unit.cell).collect();
         assert_eq!(first.len(), 8);
-        assert!(made.units[..8].iter().all(|unit| unit.seed == 1));
+        assert!(original.units[..8].iter().all(|unit| unit.seed == 1));
     }
 
     #[test]
-    fn a_plan_that_was_changed_or_cut_off_is_found_out() {
+    fn a_modified_or_truncated_plan_is_detected() {
         let text = plan(FILE).unwrap().text();
         let changed = text.replacen("\"seed\":2", "\"seed\":9", 1);
-        let cut = &text[..text.trim_end().rfind('\n').unwrap() + 1];
-        for bad in [changed.as_str(), cut] {
+        let truncated = &text[..text.trim_end().rfind('\n').unwrap() + 1];
+        for bad in [changed.as_str(), truncated] {
             assert!(Plan::parse(bad).unwrap_err().contains("changed or truncated"));
         }
         assert!(
@@ -497,10 +498,10 @@ mod tests {
     }
 
     #[test]
-    fn a_night_of_released_systems_names_their_versions() {
+    fn a_plan_of_released_systems_names_their_versions() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../campaigns/released.toml");
         let mut text = fs::read_to_string(path).unwrap();
-        // Which are the newest, only a network tells.
+        // Resolving `@newest` requires network access.
         for named in ["etcd@3.5.1", "zookeeper@3.9.5", "nats@2.15.1"] {
             let (system, _) = named.split_once('@').unwrap();
             text = text.replace(&format!("{system}@newest"), named);
@@ -513,7 +514,7 @@ mod tests {
     }
 
     #[test]
-    fn more_units_than_anybody_runs_are_refused_before_they_are_made() {
+    fn too_many_units_are_rejected_before_they_are_built() {
         let matrix = |nodes, repeats| {
             format!("[[matrix]]\nsystems = [\"raft\"]\nnodes = {nodes}\nrepeats = {repeats}\n")
         };
@@ -536,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn nights_are_dates() {
+    fn labels_must_be_dates() {
         for good in [
             "2026-01-31",
             "2026-12-01.2",
@@ -566,7 +567,7 @@ mod tests {
     }
 
     #[test]
-    fn a_campaign_without_units_is_refused() {
+    fn a_campaign_without_units_is_rejected() {
         for text in ["name = \"x\"", "name = \"x\"\n[[matrix]]\nseeds = [1]"] {
             assert!(
                 plan(text).unwrap_err().to_string().contains("`systems`"),

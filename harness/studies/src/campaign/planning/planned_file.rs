@@ -1,5 +1,5 @@
-//! The file that describes a unit's system, where one does. Its text decides what is run, so a plan holds its hash, and a unit
-//! is known by that, wherever the file lies.
+//! The system file of a unit, if it has one. The file's contents determine what runs, so the plan stores their hash and
+//! identifies the unit by it, regardless of the path.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,14 +12,14 @@ use crate::failure::{Failure, Result};
 /// A file as it was when the campaign was planned.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedFile {
-    /// Where it lies.
+    /// The file's path.
     pub path: PathBuf,
-    /// The SHA-256 of its text.
+    /// The SHA-256 of its contents.
     pub sha256: String,
 }
 
 impl PlannedFile {
-    /// A file as it is.
+    /// Hashes the current contents of a file.
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let text = fs::read(path).map_err(|error| Failure::Input(format!("{}: {error}", path.display())))?;
         Ok(Self {
@@ -28,7 +28,7 @@ impl PlannedFile {
         })
     }
 
-    /// Refuses a file that is not what it was.
+    /// Checks that the file has not changed since planning.
     ///
     /// # Errors
     /// [`Failure::Input`] if it was changed or cannot be read.

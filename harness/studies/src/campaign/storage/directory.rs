@@ -1,11 +1,11 @@
-//! The folder of a campaign's night.
+//! The directory of a campaign run.
 //!
 //! ```text
-//! DIR/plan.jsonl          what is run: written once
-//! DIR/units/ID.jsonl      what a finished unit found: written once, whole
+//! DIR/plan.jsonl          the plan; written once
+//! DIR/units/ID.jsonl      the result of a finished unit; written once, atomically
 //! DIR/runs/ID/            the store of the unit's run
-//! DIR/lock                which units are being run: a byte for each, locked by whoever runs it
-//! DIR/../corpus/          what searches have learned, for the nights that lie side by side
+//! DIR/lock                one byte per unit, locked by the process that runs the unit
+//! DIR/../corpus/          the hunt corpus, shared by campaign runs in sibling directories
 //! ```
 
 use std::fs::{self, File, OpenOptions};
@@ -22,58 +22,58 @@ use crate::campaign::storage::record::Record;
 use crate::failure::{Failure, Result};
 use crate::hunt;
 
-/// A run must not begin with less room than this on the disk: a history that is cut off there judges nothing.
+/// The free disk space required to start a run. A history truncated by a full disk cannot be checked.
 const DISK_FREE_MIN: u64 = 64 << 20;
 
-/// The folder of one night, or of a machine's part of it.
+/// The directory of one campaign run, or of one machine's shard of it.
 #[derive(Clone, Debug)]
 pub struct CampaignFolder {
     path: PathBuf,
 }
 
-/// That a unit is being run by this process; gone with it.
+/// A lock on a unit that this process is running. It is released on drop or when the process exits.
 #[derive(Debug)]
 pub struct Claimed {
     _file: File,
 }
 
 impl CampaignFolder {
-    /// Puts a plan into a folder, which is created where it is missing. The same plan once more changes nothing.
+    /// Writes a plan to a directory, which is created if necessary. Writing the same plan again has no effect.
     ///
     /// # Errors
-    /// [`Failure::Usage`] if the folder has another plan; [`Failure::Host`] if it cannot be written.
+    /// [`Failure::Usage`] if the directory has another plan; [`Failure::Host`] if it cannot be written.
     pub fn plan(path: &Path, plan: &Plan) -> Result<Self> {
-        let folder = Self {
+        let directory = Self {
             path: path.to_owned(),
         };
-        if folder.plan_file().exists() {
-            if Plan::read(&folder.plan_file())? == *plan {
-                return Ok(folder);
+        if directory.plan_file().exists() {
+            if Plan::read(&directory.plan_file())? == *plan {
+                return Ok(directory);
             }
             return Err(Failure::Usage(format!(
                 "{} already has a different plan, and plans are immutable; choose another directory with -o DIR",
                 path.display()
             )));
         }
-        for made in [path.to_owned(), folder.units(), folder.runs()] {
-            fs::create_dir_all(&made).map_err(|error| not_written(&made, &error))?;
+        for required in [path.to_owned(), directory.units(), directory.runs()] {
+            fs::create_dir_all(&required).map_err(|error| write_failure(&required, &error))?;
         }
-        write_durably(&folder.plan_file(), plan.text().as_bytes())?;
-        let is_read_only = fs::metadata(folder.plan_file()).and_then(|file| {
+        write_durably(&directory.plan_file(), plan.text().as_bytes())?;
+        let is_read_only = fs::metadata(directory.plan_file()).and_then(|file| {
             let mut permissions = file.permissions();
             permissions.set_readonly(true);
-            fs::set_permissions(folder.plan_file(), permissions)
+            fs::set_permissions(directory.plan_file(), permissions)
         });
-        is_read_only.map_err(|error| not_written(&folder.plan_file(), &error))?;
-        Ok(folder)
+        is_read_only.map_err(|error| write_failure(&directory.plan_file(), &error))?;
+        Ok(directory)
     }
 
-    /// The folder of a night that was planned.
+    /// Opens the directory of a planned campaign run.
     ///
     /// # Errors
     /// [`Failure::Input`] if it has no plan.
     pub fn open(path: &Path) -> Result<Self> {
-        let folder = Self {
+        let directory = Self {
             path: path.to_owned(),
         };
         if path.is_file() {
@@ -82,55 +82,57 @@ impl CampaignFolder {
                 path.display()
             )));
         }
-        if !folder.plan_file().is_file() {
+        if !directory.plan_file().is_file() {
             return Err(Failure::Input(format!(
                 "{} is not a campaign directory: it has no plan.jsonl; create one with `splitbrain campaign plan \
                  FILE.toml -o {0}`",
                 path.display()
             )));
         }
-        Ok(folder)
+        Ok(directory)
     }
 
-    /// Whether this is no night, but what searches have learned.
+    /// Whether the path is the hunt corpus rather than a campaign run.
     #[must_use]
     pub fn is_memory(path: &Path) -> bool {
         path.ends_with(hunt::MEMORY) && !path.join("plan.jsonl").exists()
     }
 
-    /// The folder itself.
+    /// The directory's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The plan.
+    /// The path of the plan.
     #[must_use]
     pub fn plan_file(&self) -> PathBuf {
         self.path.join("plan.jsonl")
     }
 
-    /// The folder of what finished units found.
+    /// The directory of unit results.
     #[must_use]
     pub fn units(&self) -> PathBuf {
         self.path.join("units")
     }
 
-    /// The folder of the stores of the runs.
+    /// The directory of run stores.
     #[must_use]
     pub fn runs(&self) -> PathBuf {
         self.path.join("runs")
     }
 
-    /// Where a search keeps what it learns: beside the folders of all nights, so that the next one goes on from there.
+    /// The corpus directory of a hunt. It is next to the directories of the campaign runs, so that the next run resumes
+    /// from it.
     ///
     /// # Errors
-    /// [`Failure::Host`] if nobody can tell what the folder lies in.
+    /// [`Failure::Host`] if the parent directory cannot be determined.
     pub(crate) fn corpus(&self, unit: &Unit) -> Result<PathBuf> {
-        let whole = self.path.canonicalize();
-        let whole = whole.map_err(|error| Failure::host(format!("{}: {error}", self.path.display())))?;
-        let nights = whole.parent().unwrap_or(&whole);
-        Ok(hunt::memory(nights, &unit.subject()))
+        let absolute = self.path.canonicalize();
+        let absolute =
+            absolute.map_err(|error| Failure::host(format!("{}: {error}", self.path.display())))?;
+        let parent = absolute.parent().unwrap_or(&absolute);
+        Ok(hunt::memory(parent, &unit.subject()))
     }
 
     /// The store of a unit's run.
@@ -139,22 +141,22 @@ impl CampaignFolder {
         self.runs().join(&unit.id)
     }
 
-    /// What a finished unit found.
+    /// The path of a unit's result.
     #[must_use]
     pub fn record_file(&self, unit: &Unit) -> PathBuf {
         self.units().join(format!("{}.jsonl", unit.id))
     }
 
-    /// What the units of `plan` found, in its order; none for those that were not run.
+    /// The results of the units of `plan`, in plan order. `None` for a unit that was not run.
     ///
     /// # Errors
     /// [`Failure::Input`] if a record is corrupt, or belongs to no unit of the plan.
     pub fn records(&self, plan: &Plan) -> Result<Vec<Option<Record>>> {
-        self.no_strangers(plan)?;
+        self.reject_unknown_units(plan)?;
         plan.units.iter().map(|unit| self.record(plan, unit)).collect()
     }
 
-    /// What a unit of `plan` found; none if it was not run.
+    /// The result of a unit of `plan`, or `None` if it was not run.
     ///
     /// # Errors
     /// [`Failure::Input`] if the record is corrupt, or belongs to another plan or unit.
@@ -172,8 +174,8 @@ impl CampaignFolder {
         }
     }
 
-    /// Refuses results of units that the plan does not have.
-    fn no_strangers(&self, plan: &Plan) -> Result<()> {
+    /// Rejects results of units that are not in the plan.
+    fn reject_unknown_units(&self, plan: &Plan) -> Result<()> {
         let known: std::collections::BTreeSet<&str> =
             plan.units.iter().map(|unit| unit.id.as_str()).collect();
         let entries = match fs::read_dir(self.units()) {
@@ -183,7 +185,7 @@ impl CampaignFolder {
         };
         for entry in entries.flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
-            // Other names are files that were cut off while they were written, and never took their place.
+            // Other names are temporary files left by interrupted writes.
             if let Some(id) = name.strip_suffix(".jsonl")
                 && !known.contains(id)
             {
@@ -197,35 +199,35 @@ impl CampaignFolder {
         Ok(())
     }
 
-    /// Keeps what a unit found, so that it is there whole or not at all, even if the machine loses its power.
+    /// Stores the result of a unit atomically, even across a power failure.
     ///
     /// # Errors
     /// [`Failure::Host`] if it cannot be written.
     pub fn keep(&self, unit: &Unit, record: &Record) -> Result<()> {
-        fs::create_dir_all(self.units()).map_err(|error| not_written(&self.units(), &error))?;
+        fs::create_dir_all(self.units()).map_err(|error| write_failure(&self.units(), &error))?;
         write_durably(&self.record_file(unit), record.text().as_bytes())
     }
 
-    /// Claims the unit at this place of the plan; none if another process runs it just now.
+    /// Locks the unit at this index of the plan. Returns `None` if another process is running it.
     ///
     /// # Errors
-    /// [`Failure::Host`] if it cannot be found out.
-    pub fn claim(&self, place: usize) -> Result<Option<Claimed>> {
+    /// [`Failure::Host`] if the lock file cannot be opened or locked.
+    pub fn claim(&self, index: usize) -> Result<Option<Claimed>> {
         let path = self.path.join("lock");
         let file = OpenOptions::new()
             .create(true)
             .truncate(false)
             .write(true)
             .open(&path);
-        let file = file.map_err(|error| not_written(&path, &error))?;
+        let file = file.map_err(|error| write_failure(&path, &error))?;
         let byte = libc::flock {
             l_type: libc::F_WRLCK as libc::c_short,
             l_whence: libc::SEEK_SET as libc::c_short,
-            l_start: libc::off_t::try_from(place).unwrap_or(libc::off_t::MAX),
+            l_start: libc::off_t::try_from(index).unwrap_or(libc::off_t::MAX),
             l_len: 1,
             l_pid: 0,
         };
-        // A lock of the open file, not of the process: two units of one process do not share it.
+        // The lock belongs to the open file description, so two units in one process do not share it.
         match fcntl(&file, FcntlArg::F_OFD_SETLK(&byte)) {
             Ok(_) => Ok(Some(Claimed { _file: file })),
             Err(Errno::EAGAIN | Errno::EACCES) => Ok(None),
@@ -236,10 +238,10 @@ impl CampaignFolder {
         }
     }
 
-    /// Refuses to go on where the disk is full.
+    /// Checks that the disk has enough free space.
     ///
     /// # Errors
-    /// [`Failure::Host`] if there is no room for a run.
+    /// [`Failure::Host`] if there is not enough space for a run.
     pub fn check_room(&self) -> Result<()> {
         let free = statvfs(&self.path).map(|disk| disk.blocks_available() * disk.fragment_size());
         match free {
@@ -252,32 +254,34 @@ impl CampaignFolder {
                 ),
                 mend: Some("free disk space, then rerun the same command to continue".to_owned()),
             }),
-            // That nobody can tell how full it is does not speak against trying.
+            // If the free space is unknown, try anyway.
             _ => Ok(()),
         }
     }
 }
 
-/// Writes a file whole and durably: under another name, synced, renamed, and the folder synced.
+/// Writes a file atomically and durably: writes and syncs a temporary file, renames it, and syncs the directory.
 pub(crate) fn write_durably(path: &Path, bytes: &[u8]) -> Result<()> {
     // Pods that share a volume have the same process IDs.
-    let part = path.with_extension(format!("part-{}", crate::config::draw_seed()));
+    let temporary = path.with_extension(format!("part-{}", crate::config::draw_seed()));
     let write = || -> io::Result<()> {
-        let mut file = File::create(&part)?;
+        let mut file = File::create(&temporary)?;
         file.write_all(bytes)?;
         file.sync_all()?;
-        fs::rename(&part, path)?;
-        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
+        fs::rename(&temporary, path)?;
+        let directory = path
+            .parent()
+            .filter(|directory| !directory.as_os_str().is_empty());
+        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
     };
     write().map_err(|error| {
-        // What is left of it is of no use to anybody; that it cannot be removed either would be no news.
-        let _ = fs::remove_file(&part);
-        not_written(path, &error)
+        // Best-effort cleanup of the temporary file. The write error is the one to report.
+        let _ = fs::remove_file(&temporary);
+        write_failure(path, &error)
     })
 }
 
-fn not_written(path: &Path, error: &io::Error) -> Failure {
+fn write_failure(path: &Path, error: &io::Error) -> Failure {
     let is_full = error.raw_os_error() == Some(libc::ENOSPC);
     Failure::Host {
         problem: format!("cannot write {}: {error}", path.display()),

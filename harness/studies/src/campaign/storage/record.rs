@@ -1,7 +1,6 @@
-//! What a finished unit found, as it is kept.
+//! The stored result of a finished unit.
 //!
-//! The file has two lines: the record, and the hash of the first line. A record that was cut off or damaged is told from
-//! one that says something.
+//! The file has two lines: the record and its hash. The hash detects a truncated or corrupt record.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::assessment::FindingKind;
@@ -10,14 +9,14 @@ use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict, SystemEr
 use crate::campaign::planning::plan::{Plan, Unit, sha256};
 use crate::campaign::tracking::signature::{self, Signature};
 
-/// What the record says that it is.
+/// The format name in the record.
 const FORMAT: &str = "splitbrain-unit";
 /// The version of the format.
 const VERSION: u32 = 1;
-/// Longer reasons are cut: the run's own folder has them whole.
+/// Longer reasons are truncated. The run's directory has the complete text.
 const REASON_MAX: usize = 2_000;
 
-/// What a unit found.
+/// The result of a unit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     /// Always `splitbrain-unit`.
@@ -26,43 +25,43 @@ pub struct Record {
     pub version: u32,
     /// The hash of the plan.
     pub plan: String,
-    /// The unit's id.
+    /// The unit's ID.
     pub unit: String,
-    /// When it began, `20260131T030012Z`.
+    /// The start time, such as `20260131T030012Z`.
     pub started: String,
-    /// How long it took from start to end, milliseconds; none where it ended unwatched.
+    /// The wall time in milliseconds. `None` if the end of the run was not observed.
     pub wall_ms: Option<u64>,
-    /// How many runs there were side by side.
+    /// The number of concurrent runs.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub jobs: usize,
     /// The verdict of the run.
     pub verdict: RunVerdict,
-    /// Why.
+    /// The reason for the verdict.
     pub reason: String,
-    /// The run's folder, from the campaign's; none if it left none.
+    /// The run's directory, relative to the campaign directory. `None` if the run created none.
     pub run: Option<String>,
-    /// The command that runs it again.
+    /// The command that reruns the unit.
     pub command: String,
-    /// Ok ops.
+    /// The number of operations that completed with `ok`.
     pub ok: u64,
-    /// How long load ran, milliseconds.
+    /// The duration of the workload in milliseconds.
     pub load_ms: u64,
-    /// How long checking took, milliseconds.
+    /// The duration of checking in milliseconds.
     pub check_ms: u64,
-    /// From the start of the cluster to the end of the op that gives the violation away, milliseconds.
+    /// Milliseconds from cluster startup to the end of the operation that exposes the violation.
     pub detected_ms: Option<u64>,
-    /// Faults that were injected. A search that found nothing tells them in its reason.
+    /// The number of injected faults. A hunt that found nothing reports them in its reason.
     pub faults: u64,
-    /// Those among them that are shown to have taken effect.
+    /// The number of injected faults with evidence that they took effect.
     pub faults_proven: u64,
-    /// The verdict for each read mode, and for those judged together.
+    /// The verdict for each read mode, and for read modes that were checked together.
     pub claims: Vec<Judged>,
     /// The signature of each finding and each warning.
     pub signatures: Vec<Signature>,
-    /// The hashes of the records in whose place it stands, each of a failure of the harness or the host that was mended.
+    /// The hashes of the records that this one replaces. Each was a harness or host failure that has been fixed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<String>,
-    /// What other machines found of the same unit, where that are violations too: their signatures are among these.
+    /// Violations that other machines found for the same unit. Their signatures are included in this record.
     #[serde(skip)]
     pub also: Vec<Record>,
 }
@@ -81,9 +80,9 @@ fn is_one(jobs: &usize) -> bool {
 pub struct Judged {
     /// The read mode.
     pub read_mode: String,
-    /// What it claims.
+    /// The consistency model that it claims.
     pub claim: String,
-    /// Whether it kept it.
+    /// Whether the claim held.
     pub verdict: ClaimVerdict,
 }
 
@@ -101,36 +100,36 @@ pub(crate) struct Circumstances {
 }
 
 impl Record {
-    /// Of a run that gave results.
+    /// The record of a run that produced results.
     pub(crate) fn of(plan: &Plan, unit: &Unit, results: &RunResults, at: Circumstances) -> Self {
         let culprit = results
             .counterexample
             .as_ref()
             .and_then(|example| example.ops.iter().find(|op| op.culprit));
-        let judged = results.claims.iter().map(|claim| Judged {
+        let claims = results.claims.iter().map(|claim| Judged {
             read_mode: claim.read_mode.clone(),
             claim: claim.claim.clone(),
             verdict: claim.verdict,
         });
         Self {
             verdict: results.verdict,
-            reason: cut(&reason(results)),
+            reason: truncate(&reason(results)),
             command: results.command.clone(),
             ok: results.ops.ok,
-            // Seconds and milliseconds of a run: far from where a float loses whole numbers.
+            // Run durations are far below the range in which a float loses integer precision.
             load_ms: (results.load_seconds * 1e3) as u64,
             check_ms: results.check_ms as u64,
             detected_ms: culprit.map(|op| op.end_ns.unwrap_or(op.start_ns) / 1_000_000),
             faults: results.faults.len() as u64,
             faults_proven: results.faults.iter().filter(|fault| fault.took_effect()).count() as u64,
-            claims: judged.collect(),
+            claims: claims.collect(),
             signatures: signature::of_results(&unit.subject(), results),
             ..Self::without_results(plan, unit, "", at)
         }
     }
 
-    /// Of a run that gave none, and said so much instead.
-    pub(crate) fn without_results(plan: &Plan, unit: &Unit, said: &str, at: Circumstances) -> Self {
+    /// The record of a run that produced only an error message.
+    pub(crate) fn without_results(plan: &Plan, unit: &Unit, message: &str, at: Circumstances) -> Self {
         Self {
             format: FORMAT.to_owned(),
             version: VERSION,
@@ -140,7 +139,7 @@ impl Record {
             wall_ms: at.wall_ms,
             jobs: at.jobs,
             verdict: RunVerdict::HarnessError,
-            reason: cut(said),
+            reason: truncate(message),
             run: at.run,
             command: unit.command(),
             ok: 0,
@@ -161,7 +160,7 @@ impl Record {
         self.signatures.iter().filter(|signature| !signature.is_warning())
     }
 
-    /// What the system did, if a confirmed finding caused the verdict of an error.
+    /// The system error, if a confirmed finding caused the error verdict.
     pub(crate) fn system_error(&self) -> Option<SystemError> {
         let mut confirmed = self.failures().filter(|it| !it.is_unconfirmed());
         let error = confirmed.find_map(Signature::system_error);
@@ -190,7 +189,7 @@ impl Record {
                 None => self.claims.push(claim.clone()),
             }
         }
-        self.reason = cut(&format!("{}; on another machine: {}", self.reason, other.reason));
+        self.reason = truncate(&format!("{}; on another machine: {}", self.reason, other.reason));
         self.also.push(other);
     }
 
@@ -207,14 +206,14 @@ impl Record {
         self.verdict == RunVerdict::HarnessError && self.failures().next().is_none()
     }
 
-    /// Puts it in the place of another one of the same unit.
+    /// Marks this record as the replacement for another record of the same unit.
     pub(crate) fn replace(&mut self, other: &Self) {
         self.add_signatures(other);
         self.replaces.clone_from(&other.replaces);
         self.replaces.push(other.hash());
     }
 
-    /// The hash by which it is known.
+    /// The hash that identifies the record.
     fn hash(&self) -> String {
         sha256(self.line().as_bytes())
     }
@@ -226,15 +225,15 @@ impl Record {
         format!("{line}\n{}\n", sha256(line.as_bytes()))
     }
 
-    /// The record alone, on one line.
+    /// The record on one line, without its hash.
     pub(crate) fn line(&self) -> String {
         serde_json::to_string(self).expect("a record is plain data")
     }
 
-    /// The record in a text.
+    /// Parses a record file and verifies its hash.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// A message that states why the record is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut lines = text.lines();
         let (line, hash) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
@@ -247,7 +246,7 @@ impl Record {
         Self::parse_line(line)
     }
 
-    /// The record in a line of its own.
+    /// Parses a record from a single line.
     pub(crate) fn parse_line(line: &str) -> Result<Self, String> {
         #[derive(Deserialize)]
         struct Kind {
@@ -262,10 +261,10 @@ impl Record {
         serde_json::from_str(line).map_err(|error| format!("this is not a unit result: {error}"))
     }
 
-    /// Refuses a record of another plan or unit.
+    /// Rejects a record of another plan or unit.
     ///
     /// # Errors
-    /// What does not match.
+    /// A message that describes the mismatch.
     pub fn belongs_to(&self, plan: &Plan, unit: &Unit) -> Result<(), String> {
         if self.unit != unit.id {
             return Err(format!(
@@ -276,10 +275,10 @@ impl Record {
         self.is_of(plan)
     }
 
-    /// Refuses a record of another plan.
+    /// Rejects a record of another plan.
     ///
     /// # Errors
-    /// That it is.
+    /// If the record has a different plan hash.
     pub(crate) fn is_of(&self, plan: &Plan) -> Result<(), String> {
         if self.plan != plan.header.hash {
             return Err(
@@ -297,7 +296,7 @@ fn reason(results: &RunResults) -> String {
         .findings
         .iter()
         .filter(|it| !results.reason.contains(&it.summary));
-    // The violations of further read modes have their signatures, and would bury the rest.
+    // Violations of other read modes have their own signatures, and would obscure the remaining findings.
     let others = others.filter(|it| it.kind != FindingKind::Violation || it.run.is_some());
     reason.extend(others.map(|it| format!("; also, {}", it.sentence())));
     reason.extend(
@@ -309,7 +308,7 @@ fn reason(results: &RunResults) -> String {
     reason
 }
 
-fn cut(text: &str) -> String {
+fn truncate(text: &str) -> String {
     match text.char_indices().nth(REASON_MAX) {
         Some((end, _)) => format!("{} …", &text[..end]),
         None => text.to_owned(),

@@ -1,4 +1,4 @@
-//! A night: its plan, what was found, and what that comes to.
+//! A campaign run: its plan, its results and its verdict.
 
 use serde::Serialize;
 use splitbrain_reports::results::RunVerdict;
@@ -12,16 +12,16 @@ use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output::plural;
 
-/// A plan and what was found.
+/// A plan and its results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Night {
-    /// What was to be run.
+    /// The plan.
     pub plan: Plan,
-    /// The result of each unit, in the plan's order; none where it was not run.
+    /// The result of each unit, in plan order. `None` for a unit that was not run.
     pub records: Vec<Option<Record>>,
 }
 
-/// How many units came to what. All add up to the units planned.
+/// The number of units with each outcome. The counts add up to the units planned.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Tally {
@@ -29,7 +29,7 @@ pub struct Tally {
     pub units: u64,
     /// Every claim held.
     pub pass: u64,
-    /// A claim was broken.
+    /// A claim was violated.
     pub violation: u64,
     /// No verdict.
     pub unknown: u64,
@@ -39,15 +39,15 @@ pub struct Tally {
     pub not_run: u64,
 }
 
-/// The units of one system or planted bug.
+/// The units of one system or mutant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Subject {
-    /// The system, `raft`, or the planted bug, `raft/commit-older-term`.
+    /// The system, `raft`, or the mutant, `raft/commit-older-term`.
     pub name: String,
-    /// Whether it is a planted bug: its violations are what it is planted for.
+    /// Whether it is a mutant, whose violations are expected.
     pub planted: bool,
-    /// What its units came to.
+    /// The outcomes of its units.
     pub tally: Tally,
 }
 
@@ -71,21 +71,21 @@ impl Tally {
 }
 
 impl Night {
-    /// The night in a folder.
+    /// Reads a campaign run from its directory.
     ///
     /// # Errors
     /// If the plan or a result cannot be used.
-    pub fn of_folder(folder: &CampaignFolder) -> Result<Self> {
-        let plan = Plan::read(&folder.plan_file())?;
-        let records = folder.records(&plan)?;
+    pub fn of_folder(directory: &CampaignFolder) -> Result<Self> {
+        let plan = Plan::read(&directory.plan_file())?;
+        let records = directory.records(&plan)?;
         Ok(Self { plan, records })
     }
 
-    /// The part of it that one machine runs, as a night of its own.
+    /// The shard that one machine runs, as a separate campaign run.
     #[must_use]
     pub fn part(mut self, partition: Partition) -> Self {
-        let mut places = 0..;
-        let mut has = move || places.next().is_some_and(|place| partition.has(place));
+        let mut indexes = 0..;
+        let mut has = move || indexes.next().is_some_and(|index| partition.has(index));
         let kept: Vec<bool> = self.records.iter().map(|_| has()).collect();
         let mut keep = kept.iter();
         self.plan.units.retain(|_| *keep.next().unwrap_or(&false));
@@ -102,7 +102,7 @@ impl Night {
             .zip(self.records.iter().map(Option::as_ref))
     }
 
-    /// What all units came to.
+    /// The outcomes of all units.
     #[must_use]
     pub fn tally(&self) -> Tally {
         let mut tally = Tally::default();
@@ -110,8 +110,8 @@ impl Night {
         tally
     }
 
-    /// What the units came to into which nothing was planted. A planted bug may well crash its node, or keep the cluster
-    /// from doing enough: what counts of it is whether it is caught.
+    /// The outcomes of the units without a mutant. A mutant may crash its node or stall the cluster; all that matters
+    /// is whether it is caught.
     #[must_use]
     pub fn clean(&self) -> Tally {
         let mut tally = Tally::default();
@@ -120,7 +120,7 @@ impl Night {
         tally
     }
 
-    /// What the units of each system and planted bug came to, in the plan's order.
+    /// The outcomes for each system and mutant, in plan order.
     #[must_use]
     pub fn subjects(&self) -> Vec<Subject> {
         let mut subjects: Vec<Subject> = Vec::new();
@@ -142,7 +142,7 @@ impl Night {
         subjects
     }
 
-    /// Each violation of a system that nothing was planted into.
+    /// Each violation in a unit without a mutant.
     pub fn violations(&self) -> impl Iterator<Item = (&Unit, &Record)> {
         self.clean_records()
             .filter(|(_, record)| record.verdict == RunVerdict::Violation)
@@ -154,19 +154,19 @@ impl Night {
         found.filter(|(unit, _)| unit.mutant.is_none())
     }
 
-    /// How many of those have an unconfirmed finding. No threshold or gate excuses one.
+    /// The number of units without a mutant that have an unconfirmed finding. No threshold or gate permits one.
     pub(crate) fn unconfirmed(&self) -> u64 {
         let has_one = |(_, record): &(&Unit, &Record)| record.failures().any(Signature::is_unconfirmed);
         self.clean_records().filter(has_one).count() as u64
     }
 
-    /// What keeps the night from passing, apart from violations and failures of the host, a sentence each.
+    /// The reasons why the campaign run cannot pass, other than violations and host failures. One sentence each.
     #[must_use]
     pub(crate) fn doubts(&self) -> Vec<String> {
         let (tally, thresholds) = (self.tally(), self.plan.header.thresholds);
         let mut doubts = Vec::new();
         if tally.units == 0 {
-            // As where a plan is cut into more parts than it has units.
+            // For example, the plan has more shards than units.
             doubts.push("this shard contains no units of the plan, so nothing was run".to_owned());
         }
         if tally.finished() * 100 < tally.units * u64::from(thresholds.finished_percent_min) {
@@ -177,7 +177,7 @@ impl Night {
                 100_u8.saturating_sub(thresholds.finished_percent_min)
             ));
         }
-        // However loose the thresholds: where there is no verdict at all, nothing was tested.
+        // A subject without any verdict was not tested, regardless of the thresholds.
         doubts.extend(self.untested().iter().map(|subject| {
             format!(
                 "no result for {}: none of its {} has a verdict",
@@ -205,7 +205,7 @@ impl Night {
         doubts
     }
 
-    /// The systems and planted bugs of which no unit has a verdict.
+    /// The systems and mutants for which no unit has a verdict.
     #[must_use]
     pub fn untested(&self) -> Vec<Subject> {
         let has_crashed = |name: &str| {
@@ -216,7 +216,7 @@ impl Night {
         self.subjects().into_iter().filter(is_untested).collect()
     }
 
-    /// That a planted bug was caught too seldom, if it was.
+    /// A message if the mutant was not caught often enough.
     fn not_caught(&self, subject: &Subject) -> Option<String> {
         let (caught, runs) = (subject.tally.violation, subject.tally.finished());
         if !subject.planted || runs == 0 {
@@ -240,7 +240,7 @@ impl Night {
         })
     }
 
-    /// The exit code by precedence: a violation, a failure of the host, a doubt.
+    /// The exit code. In order of precedence: a violation, a host failure, an unknown result.
     #[must_use]
     pub fn exit(&self) -> Exit {
         if self.violations().next().is_some() {
@@ -254,7 +254,7 @@ impl Night {
         }
     }
 
-    /// The verdict, of which the exit code is another name.
+    /// The verdict that corresponds to the exit code.
     #[must_use]
     pub fn verdict(&self) -> RunVerdict {
         match self.exit() {
@@ -272,25 +272,25 @@ mod tests {
     use crate::campaign::synthetic;
     use RunVerdict::{HarnessError, Pass, Unknown, Violation};
 
-    /// A night in which clean units and planted bugs come to these, by turns; `None` is not run.
-    fn night(clean: &[Option<RunVerdict>], planted: &[Option<RunVerdict>]) -> Night {
-        let plan = synthetic::plan("2026-01-31", 2 * clean.len().max(planted.len()) as u64);
-        let (mut clean, mut planted) = (clean.iter(), planted.iter());
+    /// A campaign run whose clean and mutant units have these verdicts, in order. `None` means not run.
+    fn night(clean: &[Option<RunVerdict>], mutants: &[Option<RunVerdict>]) -> Night {
+        let plan = synthetic::plan("2026-01-31", 2 * clean.len().max(mutants.len()) as u64);
+        let (mut clean, mut mutants) = (clean.iter(), mutants.iter());
         let mut records = Vec::new();
         for unit in &plan.units {
-            let turn = if unit.mutant.is_some() {
-                &mut planted
+            let verdicts = if unit.mutant.is_some() {
+                &mut mutants
             } else {
                 &mut clean
             };
-            let verdict = turn.next().copied().flatten();
+            let verdict = verdicts.next().copied().flatten();
             records.push(verdict.map(|verdict| synthetic::record(&plan, unit, verdict, "a")));
         }
         Night { plan, records }
     }
 
     #[test]
-    fn a_violation_outranks_the_host_and_that_a_doubt() {
+    fn exit_code_precedence_is_violation_then_host_failure_then_unknown() {
         let caught = [Some(Violation); 3];
         let cases = [
             ([Some(Pass), Some(Pass), Some(Pass)], Exit::Pass),
@@ -308,16 +308,16 @@ mod tests {
     }
 
     #[test]
-    fn a_planted_bug_is_to_be_caught_and_its_violation_is_none() {
+    fn a_mutant_must_be_caught_and_its_violation_is_expected() {
         let clean = [Some(Pass); 3];
         let once = night(&clean, &[Some(Pass), Some(Violation), Some(Pass)]);
         assert_eq!(once.exit(), Exit::Pass);
-        let mut oftener = once.clone();
-        oftener.plan.header.thresholds.caught_percent_min = Some(50);
-        assert_eq!(oftener.exit(), Exit::Unknown);
-        assert!(oftener.doubts()[0].contains("caught in 1 of 3 runs; it must be caught in at least 50 %"));
+        let mut stricter = once.clone();
+        stricter.plan.header.thresholds.caught_percent_min = Some(50);
+        assert_eq!(stricter.exit(), Exit::Unknown);
+        assert!(stricter.doubts()[0].contains("caught in 1 of 3 runs; it must be caught in at least 50 %"));
         assert_eq!(night(&clean, &[Some(Pass); 3]).exit(), Exit::Unknown);
-        // What else a planted bug does to its cluster is its own affair, as long as it is caught.
+        // Other outcomes of a mutant do not matter as long as it is caught.
         let crashing = night(&clean, &[Some(HarnessError), Some(Violation), Some(Unknown)]);
         assert_eq!(crashing.exit(), Exit::Pass);
         let crashing = night(&clean, &[Some(HarnessError); 3]);
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn thresholds_loosen_what_is_asked_and_nothing_else() {
+    fn thresholds_relax_requirements_only_up_to_their_limit() {
         let mut night = night(&[Some(Pass), Some(Unknown), None], &[Some(Violation); 3]);
         night.plan.header.thresholds.unknown_percent_max = 50;
         night.plan.header.thresholds.finished_percent_min = 80;
@@ -335,10 +335,10 @@ mod tests {
     }
 
     #[test]
-    fn a_part_without_units_is_no_pass() {
-        let whole = night(&[Some(Pass)], &[Some(Violation)]);
-        assert_eq!(whole.exit(), Exit::Pass);
-        let part = whole.part("slice:5/5".parse().unwrap());
+    fn an_empty_shard_does_not_pass() {
+        let complete = night(&[Some(Pass)], &[Some(Violation)]);
+        assert_eq!(complete.exit(), Exit::Pass);
+        let part = complete.part("slice:5/5".parse().unwrap());
         assert_eq!(part.exit(), Exit::Unknown);
         assert!(
             part.doubts()[0].contains("nothing was run"),
@@ -348,16 +348,16 @@ mod tests {
     }
 
     #[test]
-    fn where_nothing_has_a_verdict_nothing_passes_however_loose_the_thresholds() {
-        for (clean, planted) in [
+    fn a_subject_without_verdicts_does_not_pass_under_any_threshold() {
+        for (clean, mutants) in [
             ([None; 2], [Some(Violation); 2]),
             ([Some(Unknown); 2], [Some(Violation); 2]),
             ([Some(Pass); 2], [None; 2]),
         ] {
-            let mut night = night(&clean, &planted);
+            let mut night = night(&clean, &mutants);
             night.plan.header.thresholds.unknown_percent_max = 100;
             night.plan.header.thresholds.finished_percent_min = 0;
-            assert_eq!(night.exit(), Exit::Unknown, "{clean:?} {planted:?}");
+            assert_eq!(night.exit(), Exit::Unknown, "{clean:?} {mutants:?}");
             assert!(
                 night.doubts()[0].contains("no result for"),
                 "{:?}",

@@ -1,18 +1,19 @@
-//! By what a failure is known again on another night.
+//! Signatures, which identify a failure across campaign runs.
 //!
-//! One bug shows in many ways, and which of them a run shows first is chance: whether a lost write is missed by a read or by
-//! a cas, which read mode meets it, who took part, what else is needed to prove it. So two runs fail alike
+//! One bug has many symptoms, and the first one in a run is a matter of chance: whether a read or a cas misses a lost
+//! write, in which read mode, which processes are involved, and which other operations the proof needs. Two runs
+//! therefore have the same failure
 //!
-//! - if updates were answered wrongly in both: what was acknowledged is gone or out of order, what was refused has happened.
-//!   All read modes are judged by the same updates, so this is no failure of a read mode, and what reads show beside it in the
-//!   same run follows from it;
-//! - else if the same read mode breaks the same model by the same kind of violation.
+//! - if updates got incorrect responses in both: an acknowledged update is lost or reordered, or a rejected update
+//!   took effect. All read modes are checked against the same updates, so this is not the failure of a read mode, and
+//!   read anomalies in the same run are its consequences;
+//! - otherwise, if the same read mode violates the same model with the same type of anomaly.
 //!
-//! The shape of the smallest history that shows it is told beside that. It is the same in most runs, but not where updates
-//! happened side by side: by it one bug would be new every few nights.
+//! The shape of the minimal counterexample is reported but is not part of the identity. It is the same in most runs but
+//! varies with concurrent updates, so it would make one bug appear new every few campaign runs.
 //!
-//! A planted bug counts as a system of its own: what is wrong with a clean system must never pass for something known from a
-//! bug that was planted.
+//! A mutant counts as a separate system, so that a bug in a clean system is never mistaken for a known failure of a
+//! mutant.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -26,33 +27,33 @@ use splitbrain_reports::results::{ClaimVerdict, RunResults, SystemError};
 use crate::blame::is_of_updates;
 use crate::campaign::planning::plan::sha256;
 
-/// Digits of a signature's id.
+/// Hex digits in a signature ID.
 const ID_DIGITS: usize = 12;
-/// The kind of a violation whose run did not tell it.
+/// The anomaly of a violation for which the run reported none.
 const UNNAMED: &str = "unnamed";
-/// What stands in place of a read mode where updates are at fault.
+/// The placeholder for the read mode if updates are at fault.
 const UPDATES: &str = "updates";
-/// The kind of violation then.
+/// The anomaly if updates are at fault.
 const WRONG_ANSWER: &str = "wrong-answer";
 /// The prefix of the anomaly of an unconfirmed finding. Its confirmation must not count as known.
 const UNCONFIRMED: &str = "unconfirmed ";
 /// The read mode and the model in the signature of a warning. The released record of a unit has no other place for one.
 const WARNING: &str = "warning";
 
-/// What a failure is known by.
+/// The identity of a failure.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Signature {
-    /// The hash of all the rest but the shape: two signatures are one if their ids are.
+    /// The hash of all other fields except the shape. Two signatures are equal if their IDs are.
     pub id: String,
-    /// The system, `raft`, or the planted bug, `raft/commit-older-term`.
+    /// The system, `raft`, or the mutant, `raft/commit-older-term`.
     pub subject: String,
-    /// The read mode, or several judged together; `updates` where those are at fault.
+    /// The read mode, or several that were checked together; `updates` if updates are at fault.
     pub read_mode: String,
-    /// The model that it broke.
+    /// The violated model.
     pub model: String,
-    /// The kind of violation, `stale-read`.
+    /// The anomaly, such as `stale-read`.
     pub anomaly: String,
-    /// The shape of the smallest history that showed it in this run, `write a > write b > read a`.
+    /// The shape of the minimal counterexample in this run, such as `write a > write b > read a`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shape: Option<String>,
 }
@@ -74,23 +75,23 @@ impl Signature {
         signature
     }
 
-    /// Whether updates are at fault, and no read mode.
+    /// Whether updates are at fault rather than a read mode.
     #[must_use]
     pub(crate) fn is_of_updates(&self) -> bool {
         self.read_mode == UPDATES
     }
 
-    /// Whether it stands for a warning, which is no failure.
+    /// Whether it represents a warning, which is not a failure.
     pub(crate) fn is_warning(&self) -> bool {
         self.read_mode == WARNING && self.model == WARNING
     }
 
-    /// Whether it stands for an unconfirmed finding.
+    /// Whether it represents an unconfirmed finding.
     pub(crate) fn is_unconfirmed(&self) -> bool {
         self.anomaly.starts_with(UNCONFIRMED)
     }
 
-    /// Whether it stands for a crash or a corrupt response, which any run could show.
+    /// Whether it represents a crash or a corrupt response, which any run could detect.
     pub(crate) fn is_system_error(&self) -> bool {
         self.system_error().is_some()
     }
@@ -106,7 +107,7 @@ impl Signature {
         found.map(|(_, error)| error)
     }
 
-    /// Whether the cluster as a whole is at fault, and no read mode.
+    /// Whether the cluster is at fault rather than a read mode.
     #[must_use]
     pub fn is_of_cluster(&self) -> bool {
         crate::blame::is_of_cluster(&self.read_mode)
@@ -149,7 +150,7 @@ impl fmt::Display for Signature {
     }
 }
 
-/// The signatures of all findings and warnings of a run. If updates are at fault, one stands for all its violations.
+/// The signatures of all findings and warnings of a run. If updates are at fault, one signature covers all violations.
 pub(crate) fn of_results(subject: &str, results: &RunResults) -> Vec<Signature> {
     let violated = || {
         results
@@ -181,8 +182,8 @@ pub(crate) fn of_results(subject: &str, results: &RunResults) -> Vec<Signature> 
     all
 }
 
-/// The kind of violation of a read mode. Whether others agree with a stale read, or had seen the newer value before, depends on
-/// who happened to ask.
+/// The normalized anomaly of a read mode. Whether other clients agree with a stale read or had already seen the newer
+/// value depends on which client happened to read.
 fn kind(anomaly: Option<&str>) -> &str {
     match anomaly.and_then(|name| name.parse().ok()) {
         Some(AnomalyClass::LostWrite | AnomalyClass::NonMonotonicReads | AnomalyClass::ConflictingOrder) => {
@@ -198,8 +199,8 @@ mod tests {
 
     use super::*;
 
-    /// A claim that was broken in some way, as the last op shows.
-    fn broken(read_mode: &str, anomaly: &str, culprit: &str) -> Claim {
+    /// A violated claim whose last operation exposes the violation.
+    fn violated_claim(read_mode: &str, anomaly: &str, culprit: &str) -> Claim {
         let op = |text: &str, culprit| CounterexampleOp {
             index: 1,
             process: 1,
@@ -238,10 +239,10 @@ mod tests {
         found.into_iter().map(|signature| signature.id).collect()
     }
 
-    /// Taken from two nights of raft/answer-before-commit, of which each run shows others of these.
+    /// Taken from two nightly runs of raft/answer-before-commit, in which each run has a different subset of these.
     #[test]
-    fn updates_that_were_answered_wrongly_are_one_failure_however_they_show() {
-        let one = ids("raft", &[broken("log", "double-cas", "cas 1 -> 2")]);
+    fn incorrect_update_responses_are_one_failure_regardless_of_symptom() {
+        let one = ids("raft", &[violated_claim("log", "double-cas", "cas 1 -> 2")]);
         assert_eq!(one.len(), 1);
         for (anomaly, culprit) in [
             ("lost-write", "key 3: cas 4 -> 5"),
@@ -249,9 +250,9 @@ mod tests {
             ("aborted-read", "read -> 3"),
             ("version-mismatch", "write 9"),
         ] {
-            let beside = broken("read-index", "stale-read", "read -> 3");
+            let stale_read = violated_claim("read-index", "stale-read", "read -> 3");
             assert_eq!(
-                ids("raft", &[beside, broken("lease", anomaly, culprit)]),
+                ids("raft", &[stale_read, violated_claim("lease", anomaly, culprit)]),
                 one,
                 "{anomaly}"
             );
@@ -259,21 +260,21 @@ mod tests {
     }
 
     #[test]
-    fn two_writes_of_one_version_are_updates_answered_wrongly() {
+    fn two_writes_with_one_version_are_incorrect_update_responses() {
         let shared = Claim {
             claim: "unique".into(),
-            ..broken("numbering", "shared-version", "key 2: write 3 (version 8)")
+            ..violated_claim("numbering", "shared-version", "key 2: write 3 (version 8)")
         };
         assert_eq!(
             ids("raft", &[shared]),
-            ids("raft", &[broken("log", "double-cas", "cas 1 -> 2")])
+            ids("raft", &[violated_claim("log", "double-cas", "cas 1 -> 2")])
         );
     }
 
     #[test]
-    fn the_claim_that_is_drawn_has_its_ops_there() {
-        let mut claim = broken("log", "lost-write", "cas 1 -> 2");
-        let whole = ids("raft", &[claim.clone()]);
+    fn operations_are_also_read_from_the_counterexample() {
+        let mut claim = violated_claim("log", "lost-write", "cas 1 -> 2");
+        let expected = ids("raft", &[claim.clone()]);
         let ops = std::mem::take(&mut claim.shown_by);
         let results = RunResults {
             counterexample: Some(Counterexample {
@@ -292,35 +293,35 @@ mod tests {
         };
         assert_eq!(
             of_results("raft", &crate::samples::as_released(&results))[0].id,
-            whole[0]
+            expected[0]
         );
     }
 
     #[test]
-    fn reads_that_are_stale_are_one_failure_for_each_read_mode() {
+    fn stale_reads_are_one_failure_per_read_mode() {
         let both = ids(
             "raft",
             &[
-                broken("lease", "stale-read", "read -> 1"),
-                broken("read-index", "non-monotonic-reads", "key 2: read -> 1"),
+                violated_claim("lease", "stale-read", "read -> 1"),
+                violated_claim("read-index", "non-monotonic-reads", "key 2: read -> 1"),
             ],
         );
         assert!(both.len() == 2 && both[0] != both[1]);
         assert_eq!(
-            ids("raft", &[broken("lease", "lost-write", "read -> nil")]),
+            ids("raft", &[violated_claim("lease", "lost-write", "read -> nil")]),
             both[..1]
         );
-        // Two writes side by side, of which a read told the order.
+        // Two concurrent writes whose order a read revealed.
         let other_shape = Claim {
             shape: Some("write a | write b > read a".into()),
-            ..broken("lease", "conflicting-order", "read -> 1")
+            ..violated_claim("lease", "conflicting-order", "read -> 1")
         };
         assert_eq!(ids("raft", &[other_shape]), both[..1]);
     }
 
     #[test]
-    fn different_failures_stay_apart() {
-        let of = |subject, anomaly, culprit| ids(subject, &[broken("lease", anomaly, culprit)]);
+    fn different_failures_have_different_signatures() {
+        let of = |subject, anomaly, culprit| ids(subject, &[violated_claim("lease", anomaly, culprit)]);
         let all = [
             of("raft", "stale-read", "read -> 1"),
             of("raft", "phantom-value", "read -> 1"),

@@ -1,4 +1,4 @@
-//! What was seen of each failure, night by night.
+//! The history of each failure across campaign runs.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,130 +12,130 @@ use crate::campaign::storage::record::Record;
 use crate::campaign::storage::results::Night;
 use crate::campaign::tracking::signature::Signature;
 
-/// After so many nights without it, a failure that comes back has regressed. Fewer would call every failure so that
-/// shows in one run of some.
+/// A failure that returns after this many campaign runs without it has regressed. A lower limit would classify
+/// intermittent failures as regressions.
 pub const QUIET_NIGHTS_MIN: u64 = 3;
 
-/// What a failure is, this night.
+/// The state of a failure in the current campaign run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "state")]
 pub enum State {
     /// Seen for the first time.
     New,
-    /// Seen as on nights before.
+    /// Seen in this and in earlier campaign runs.
     Ongoing,
-    /// Seen again after [`QUIET_NIGHTS_MIN`] nights or more without it.
+    /// Seen again after at least [`QUIET_NIGHTS_MIN`] campaign runs without it.
     Regressed,
     /// Not seen.
     Quiet {
-        /// On how many nights in a row runs could have shown it and did not. A night on which nothing of its kind was
-        /// run says nothing.
+        /// The number of consecutive campaign runs that could have detected it and did not. Those without a relevant
+        /// unit do not count.
         nights: u64,
     },
 }
 
-/// A failure, and what was seen of it up to a night.
+/// A failure and its history up to a campaign run.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Sighting {
-    /// What it is known by.
+    /// The failure's signature.
     pub signature: Signature,
-    /// Whether it is one of a planted bug.
+    /// Whether it is the failure of a mutant.
     pub planted: bool,
-    /// What it is this night.
+    /// Its state in the current campaign run.
     #[serde(flatten)]
     pub state: State,
-    /// The first night with it.
+    /// The first campaign run in which it was seen.
     pub first_seen: String,
-    /// The last night with it.
+    /// The last campaign run in which it was seen.
     pub last_seen: String,
-    /// How many runs showed it, over all nights.
+    /// The total number of runs that detected it.
     pub count: u64,
-    /// How many runs of a hundred that could have shown it did, over all nights.
+    /// The percentage of runs that detected it, among all that could have.
     pub per_hundred_runs: f64,
-    /// The units of this night that showed it.
+    /// The units of the current campaign run that detected it.
     pub tonight: Vec<String>,
-    /// The shapes of the smallest histories that showed it, the most frequent first.
+    /// The shapes of its minimal counterexamples, most frequent first.
     pub(crate) shapes: Vec<SeenShape>,
 }
 
-/// A shape in which a failure was seen. One that is new may be another bug of the same kind, or chance.
+/// A counterexample shape of a failure. A new shape may be another bug of the same kind, or chance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct SeenShape {
-    /// `write a > write b > read a`.
+    /// The shape, such as `write a > write b > read a`.
     pub shape: String,
-    /// The first night with it.
+    /// The first campaign run in which it was seen.
     pub first_seen: String,
-    /// How many runs showed it so, over all nights.
+    /// The total number of runs with this shape.
     pub count: u64,
 }
 
 #[derive(Default)]
 struct Seen {
-    /// For each night, in how many runs it was seen, and in how many it could have been.
-    nights: Vec<(u64, u64)>,
-    tonight: Vec<String>,
-    /// For each shape the first night with it, and in how many runs it was seen.
+    /// For each campaign run, the number of runs that detected the failure and the number that could have.
+    counts: Vec<(u64, u64)>,
+    current: Vec<String>,
+    /// For each shape, the first campaign run with it and the number of runs with it.
     shapes: BTreeMap<String, (usize, u64)>,
 }
 
-/// What was seen of each failure on these nights, oldest first; the last one is the night that is told of. What matters most
-/// stands first: failures of clean systems, and of them those that are new, so that they are there wherever a list is cut.
+/// The history of each failure over these campaign runs, which are ordered oldest first and end with the current one.
+/// Failures of clean systems come first, starting with new ones, so that a truncated list includes them.
 #[must_use]
-pub fn sightings(nights: &[Night]) -> Vec<Sighting> {
+pub fn sightings(history: &[Night]) -> Vec<Sighting> {
     let mut all: BTreeMap<Signature, Seen> = BTreeMap::new();
-    for (_, record) in nights.iter().flat_map(Night::units) {
+    for (_, record) in history.iter().flat_map(Night::units) {
         for signature in record.iter().flat_map(|record| record.failures()) {
             all.entry(signature.clone()).or_default();
         }
     }
-    for (at, night) in nights.iter().enumerate() {
+    for (at, night) in history.iter().enumerate() {
         let mut by_subject: BTreeMap<String, Vec<_>> = BTreeMap::new();
         for (unit, record) in night.units() {
             by_subject.entry(unit.subject()).or_default().push((unit, record));
         }
         for (signature, seen) in &mut all {
-            seen.nights.push((0, 0));
+            seen.counts.push((0, 0));
             for (unit, record) in by_subject.get(&signature.subject).into_iter().flatten() {
-                let Some(record) = record.filter(|record| could_show(unit, record, signature)) else {
+                let Some(record) = record.filter(|record| could_detect(unit, record, signature)) else {
                     continue;
                 };
-                seen.nights[at].1 += 1;
+                seen.counts[at].1 += 1;
                 if let Some(found) = record.signatures.iter().find(|found| *found == signature) {
-                    seen.nights[at].0 += 1;
+                    seen.counts[at].0 += 1;
                     if let Some(shape) = &found.shape {
                         seen.shapes.entry(shape.clone()).or_insert((at, 0)).1 += 1;
                     }
-                    if at + 1 == nights.len() {
-                        seen.tonight.push(unit.id.clone());
+                    if at + 1 == history.len() {
+                        seen.current.push(unit.id.clone());
                     }
                 }
             }
         }
     }
-    let units = nights.iter().flat_map(Night::units);
-    let planted: BTreeSet<String> = units
+    let units = history.iter().flat_map(Night::units);
+    let mutants: BTreeSet<String> = units
         .filter(|(unit, _)| unit.mutant.is_some())
         .map(|(unit, _)| unit.subject())
         .collect();
     let mut found: Vec<Sighting> = all
         .into_iter()
         .filter_map(|(signature, seen)| {
-            let is_planted = planted.contains(&signature.subject);
-            sighting(signature, is_planted, seen, nights)
+            let is_mutant = mutants.contains(&signature.subject);
+            sighting(signature, is_mutant, seen, history)
         })
         .collect();
     found.sort_by_key(|sighting| (sighting.planted, sighting.state.rank()));
     found
 }
 
-fn sighting(signature: Signature, planted: bool, seen: Seen, nights: &[Night]) -> Option<Sighting> {
-    let name = |at: usize| nights[at].plan.header.night.clone();
-    let with: Vec<usize> = (0..nights.len()).filter(|at| seen.nights[*at].0 > 0).collect();
-    let (first, last) = (*with.first()?, *with.last()?);
-    let count: u64 = seen.nights.iter().map(|(shown, _)| shown).sum();
-    let runs: u64 = seen.nights.iter().map(|(_, could)| could).sum();
+fn sighting(signature: Signature, planted: bool, seen: Seen, history: &[Night]) -> Option<Sighting> {
+    let name = |at: usize| history[at].plan.header.night.clone();
+    let detected_in: Vec<usize> = (0..history.len()).filter(|at| seen.counts[*at].0 > 0).collect();
+    let (first, last) = (*detected_in.first()?, *detected_in.last()?);
+    let count: u64 = seen.counts.iter().map(|(detected, _)| detected).sum();
+    let runs: u64 = seen.counts.iter().map(|(_, possible)| possible).sum();
     let mut shapes: Vec<SeenShape> = seen
         .shapes
         .into_iter()
@@ -148,42 +148,46 @@ fn sighting(signature: Signature, planted: bool, seen: Seen, nights: &[Night]) -
     shapes.sort_by_key(|shape| Reverse(shape.count));
     Some(Sighting {
         shapes,
-        state: state(&seen.nights),
+        state: state(&seen.counts),
         first_seen: name(first),
         last_seen: name(last),
         count,
         per_hundred_runs: count as f64 * 100.0 / runs.max(1) as f64,
-        tonight: seen.tonight,
+        tonight: seen.current,
         signature,
         planted,
     })
 }
 
-/// What a failure is on the last of these nights, each with how often it was and could have been seen.
-fn state(nights: &[(u64, u64)]) -> State {
+/// The state of a failure in the last campaign run, given the actual and possible detections in each.
+fn state(history: &[(u64, u64)]) -> State {
     let quiet_before = |end: usize| {
-        let quiet = nights[..end].iter().rev().take_while(|(shown, _)| *shown == 0);
-        quiet.filter(|(_, could)| *could > 0).count() as u64
+        let quiet = history[..end]
+            .iter()
+            .rev()
+            .take_while(|(detected, _)| *detected == 0);
+        quiet.filter(|(_, possible)| *possible > 0).count() as u64
     };
-    let Some(tonight) = nights.len().checked_sub(1) else {
+    let Some(current) = history.len().checked_sub(1) else {
         return State::Quiet { nights: 0 };
     };
-    if nights[tonight].0 == 0 {
+    if history[current].0 == 0 {
         State::Quiet {
-            nights: quiet_before(nights.len()),
+            nights: quiet_before(history.len()),
         }
-    } else if nights[..tonight].iter().all(|(shown, _)| *shown == 0) {
+    } else if history[..current].iter().all(|(detected, _)| *detected == 0) {
         State::New
-    } else if quiet_before(tonight) >= QUIET_NIGHTS_MIN {
+    } else if quiet_before(current) >= QUIET_NIGHTS_MIN {
         State::Regressed
     } else {
         State::Ongoing
     }
 }
 
-/// Whether a run of its system could have shown a failure: each read mode concerned got a verdict by the model that
-/// was broken; any read mode by any, where updates are at fault, or the cluster as a whole. A search of everything tries them all.
-fn could_show(unit: &Unit, record: &Record, signature: &Signature) -> bool {
+/// Whether a run of the same system could have detected a failure. Each affected read mode needs a verdict for the
+/// violated model. If updates or the cluster are at fault, a verdict for any read mode and model suffices. An
+/// unrestricted hunt tests all of them.
+fn could_detect(unit: &Unit, record: &Record, signature: &Signature) -> bool {
     let decided = (record.claims.iter()).filter(|claim| claim.verdict != ClaimVerdict::Unknown);
     let is_decided = |mode: &str| {
         let mut claims = decided.clone();
@@ -199,7 +203,7 @@ fn could_show(unit: &Unit, record: &Record, signature: &Signature) -> bool {
 }
 
 impl State {
-    /// The order of lists: what is seen stands before what is not, and what was not seen for longest last.
+    /// The sort key: detected failures come first, and those that have been quiet longest come last.
     fn rank(self) -> u64 {
         match self {
             Self::New => 0,
@@ -209,7 +213,7 @@ impl State {
         }
     }
 
-    /// In a word or two.
+    /// A short description of the state.
     #[must_use]
     pub fn text(self) -> String {
         match self {
@@ -235,23 +239,23 @@ mod tests {
             (&[(0, 9), (0, 9), (2, 9)], State::New),
             (&[(1, 9), (0, 9), (0, 9), (1, 9)], State::Ongoing),
             (&[(1, 9), (0, 9), (0, 9), (0, 9), (1, 9)], State::Regressed),
-            // Nights on which nothing could show it are not quiet.
+            // Campaign runs that could not have detected it do not count as quiet.
             (&[(1, 9), (0, 9), (0, 0), (0, 9), (0, 0), (1, 9)], State::Ongoing),
             (&[(1, 9), (0, 9), (0, 0), (0, 9)], State::Quiet { nights: 2 }),
             (&[(1, 9), (0, 0)], State::Quiet { nights: 0 }),
         ];
-        for (nights, expected) in cases {
-            assert_eq!(state(nights), *expected, "{nights:?}");
+        for (history, expected) in cases {
+            assert_eq!(state(history), *expected, "{history:?}");
         }
     }
 
     #[test]
-    fn detections_are_counted_among_the_runs_that_could_show_them() {
-        let night = |date: &str, broken: usize| {
+    fn the_detection_rate_counts_only_relevant_runs() {
+        let night = |date: &str, violations: usize| {
             let plan = synthetic::plan(date, 20);
             let records = plan.units.iter().enumerate().map(|(at, unit)| {
                 let verdict = match at / 2 {
-                    at if at < broken => RunVerdict::Violation,
+                    at if at < violations => RunVerdict::Violation,
                     9 => RunVerdict::Unknown,
                     _ => RunVerdict::Pass,
                 };
@@ -264,7 +268,7 @@ mod tests {
         assert_eq!(found.len(), 2, "of the clean system and of the planted bug");
         for sighting in &found {
             assert_eq!((sighting.count, sighting.tonight.len()), (3, 2));
-            // Ten runs a night, of which one has no verdict.
+            // Each campaign run has ten runs, of which one has no verdict.
             assert!((sighting.per_hundred_runs - 300.0 / 18.0).abs() < 1e-9);
             assert_eq!(sighting.state, State::Ongoing);
             assert_eq!(
@@ -275,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn the_shapes_of_a_failure_are_told_with_when_each_came_first() {
+    fn shapes_are_reported_with_their_first_occurrence() {
         let night = |date: &str, shapes: [&str; 2]| {
             let plan = synthetic::plan(date, 4);
             let mut shapes = shapes.into_iter();
@@ -299,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_was_judged_by_another_model_could_not_have_shown_it() {
+    fn a_run_checked_against_another_model_does_not_count() {
         let night = |date: &str, claim: &str| {
             let plan = synthetic::plan(date, 2);
             let records = plan.units.iter().map(|unit| {
@@ -317,25 +321,25 @@ mod tests {
             Night { plan, records }
         };
         let loose = ["2026-01-28", "2026-01-29", "2026-01-30"].map(|date| night(date, "legal"));
-        let nights = [
+        let history = [
             &[night("2026-01-27", "linearizable")][..],
             &loose,
             &[night("2026-01-31", "linearizable")],
         ]
         .concat();
-        for sighting in sightings(&nights) {
+        for sighting in sightings(&history) {
             assert_eq!((sighting.state, sighting.count), (State::Ongoing, 2));
             assert!((sighting.per_hundred_runs - 100.0).abs() < 1e-9);
         }
     }
 
     #[test]
-    fn failures_of_clean_systems_stand_first_and_the_new_ones_before_the_others() {
+    fn failures_sort_clean_systems_first_then_new_before_old() {
         let night = |date: &str, shapes: [&str; 2]| {
             let plan = synthetic::plan(date, 4);
             let mut shapes = shapes.into_iter();
             let records = plan.units.iter().map(|unit| {
-                // The planted bug's names come first in the alphabet, and show something new each night.
+                // The mutant's IDs sort first, and it has a new failure in each campaign run.
                 let shape = if unit.mutant.is_some() {
                     date
                 } else {

@@ -1,4 +1,4 @@
-//! Units as the page shows them, with what is left of their runs.
+//! Converts units for the dashboard, with links to the retained files of their runs.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
@@ -11,63 +11,63 @@ use crate::campaign::storage::record::Record;
 use crate::campaign::storage::results::Night;
 use crate::campaign::tracking::TargetNames;
 
-/// Where the runs of each night may be, from the folder of the page.
+/// The directories that may contain the runs of each campaign run, relative to the dashboard's directory.
 pub(super) struct Places {
     page: PathBuf,
-    nights: BTreeMap<String, Vec<PathBuf>>,
+    directories: BTreeMap<String, Vec<PathBuf>>,
 }
 
 impl Places {
     pub(super) fn of(page: &Path) -> Self {
         Self {
             page: page.to_owned(),
-            nights: BTreeMap::new(),
+            directories: BTreeMap::new(),
         }
     }
 
-    pub(super) fn add(&mut self, night: &str, folders: Vec<PathBuf>) {
-        self.nights.insert(night.to_owned(), folders);
+    pub(super) fn add(&mut self, night: &str, directories: Vec<PathBuf>) {
+        self.directories.insert(night.to_owned(), directories);
     }
 
-    /// The folder of a run, from that of the page, and what is left of it.
+    /// A run's directory, relative to the dashboard's directory, and which of its files were retained.
     fn find(&self, night: &str, record: &Record) -> Option<(PathBuf, Kept)> {
         let run = Path::new(record.run.as_deref()?);
-        // A run is within its campaign's folder, whatever its record says.
+        // A run must be inside its campaign directory, regardless of the path in its record.
         if !run.components().all(|part| matches!(part, Component::Normal(_))) {
             return None;
         }
-        let folders = self.nights.get(night)?;
-        folders.iter().find_map(|folder| {
-            let way = if folder == Path::new(".") {
+        let directories = self.directories.get(night)?;
+        directories.iter().find_map(|directory| {
+            let path = if directory == Path::new(".") {
                 run.to_owned()
             } else {
-                folder.join(run)
+                directory.join(run)
             };
-            let at = self.page.join(&way);
+            let at = self.page.join(&path);
             if at.join("report.html").is_file() {
-                let page = way.join("report.html");
-                Some((way, Kept::Page(page.to_str()?.to_owned())))
+                let page = path.join("report.html");
+                Some((path, Kept::Page(page.to_str()?.to_owned())))
             } else {
                 at.join("history.jsonl.gz")
                     .is_file()
-                    .then_some((way, Kept::Smaller))
+                    .then_some((path, Kept::Smaller))
             }
         })
     }
 
-    /// How a run is run again, and what is left of it.
-    fn again(&self, night: &str, record: &Record) -> (String, Kept) {
+    /// The command that reproduces a run, and which of its files were retained.
+    fn reproduction(&self, night: &str, record: &Record) -> (String, Kept) {
         match self.find(night, record) {
-            Some((way, kept)) => {
-                let way = way.display().to_string();
-                (crate::rerun::repro(&way), kept)
+            Some((path, kept)) => {
+                let path = path.display().to_string();
+                (crate::rerun::repro(&path), kept)
             }
             None => (record.command.clone(), Kept::Nothing),
         }
     }
 }
 
-/// A night as the page shows it.
+/// Converts a campaign run for the dashboard.
 pub(super) fn night(night: &Night, names: &TargetNames, places: &Places) -> shown::Night {
     let name = &night.plan.header.night;
     shown::Night {
@@ -88,10 +88,10 @@ fn unit(
     places: &Places,
 ) -> shown::Unit {
     let (command, kept) = match record {
-        Some(record) => places.again(night, record),
+        Some(record) => places.reproduction(night, record),
         None => (unit.command(), Kept::Nothing),
     };
-    // What is judged by another model than it claims has a column of its own.
+    // A read mode checked against a model other than its claim gets its own column.
     let mode = |mode: &String| {
         let name = unit
             .claim()
@@ -122,39 +122,40 @@ fn unit(
     }
 }
 
-/// What a read mode came to in a run. It passed only if the run as a whole did: else its evidence may be what lacks. A
-/// violation by modes judged together is one of each of them, and one that no mode is named for is one of all.
+/// The state of a read mode in a run. It passes only if the run passed, because its evidence may otherwise be
+/// insufficient. A violation of modes checked together applies to each of them, and a violation that names no mode
+/// applies to all.
 fn mode_state(mode: &str, record: Option<&Record>) -> State {
     let Some(record) = record else {
         return State::NotRun;
     };
-    let broken = |claim: &&crate::campaign::storage::record::Judged| claim.verdict == ClaimVerdict::Invalid;
+    let violated = |claim: &&crate::campaign::storage::record::Judged| claim.verdict == ClaimVerdict::Invalid;
     let names = |joint: &str| joint.split(JOINT).any(|name| name == mode);
-    let is_broken = record
+    let is_violated = record
         .claims
         .iter()
-        .filter(broken)
+        .filter(violated)
         .any(|claim| names(&claim.read_mode));
-    let has_broken = record.claims.iter().any(|claim| broken(&claim));
+    let has_violation = record.claims.iter().any(|claim| violated(&claim));
     let is_valid = record
         .claims
         .iter()
         .any(|claim| claim.read_mode == mode && claim.verdict == ClaimVerdict::Valid);
     match record.verdict {
-        _ if is_broken => State::Violation,
-        RunVerdict::Violation if !has_broken => State::Violation,
+        _ if is_violated => State::Violation,
+        RunVerdict::Violation if !has_violation => State::Violation,
         RunVerdict::HarnessError => State::HarnessError,
         RunVerdict::Pass if is_valid => State::Pass,
         _ => State::Unknown,
     }
 }
 
-/// For each failure by its id, how a run that showed it is run again, and what is left of it: the newest run that is
-/// still there, or else the newest.
-pub(super) fn examples(nights: &[Night], places: &Places) -> BTreeMap<String, (String, Kept)> {
+/// For each failure ID, the command that reproduces an example run and which of its files were retained. The example is
+/// the newest run that still exists, or else the newest run.
+pub(super) fn examples(runs: &[Night], places: &Places) -> BTreeMap<String, (String, Kept)> {
     let mut found: BTreeMap<String, (String, Kept)> = BTreeMap::new();
-    for night in nights.iter().rev() {
-        // The runs of other machines first, which show what they show and no more.
+    for night in runs.iter().rev() {
+        // Records from other machines come first, because they contain only their own signatures.
         let records = night.records.iter().flatten();
         for record in records.flat_map(|record| record.also.iter().chain([record])) {
             for signature in &record.signatures {
@@ -162,9 +163,9 @@ pub(super) fn examples(nights: &[Night], places: &Places) -> BTreeMap<String, (S
                 if known.is_some_and(|(_, kept)| *kept != Kept::Nothing) {
                     continue;
                 }
-                let again = places.again(&night.plan.header.night, record);
-                if known.is_none() || again.1 != Kept::Nothing {
-                    found.insert(signature.id.clone(), again);
+                let reproduction = places.reproduction(&night.plan.header.night, record);
+                if known.is_none() || reproduction.1 != Kept::Nothing {
+                    found.insert(signature.id.clone(), reproduction);
                 }
             }
         }
@@ -172,7 +173,7 @@ pub(super) fn examples(nights: &[Night], places: &Places) -> BTreeMap<String, (S
     found
 }
 
-/// Of a failure that no run shows.
+/// The placeholder for a failure without an example run.
 pub(super) fn no_example() -> (String, Kept) {
     (String::new(), Kept::Nothing)
 }
@@ -186,12 +187,12 @@ mod tests {
     fn record(verdict: RunVerdict, claims: &[(&str, ClaimVerdict)]) -> Record {
         let plan = synthetic::plan("2026-01-31", 2);
         let mut record = synthetic::record(&plan, &plan.units[0], verdict, "a");
-        let judged = |(mode, verdict): &(&str, ClaimVerdict)| Judged {
+        let to_claim = |(mode, verdict): &(&str, ClaimVerdict)| Judged {
             read_mode: (*mode).to_owned(),
             claim: "linearizable".to_owned(),
             verdict: *verdict,
         };
-        record.claims = claims.iter().map(judged).collect();
+        record.claims = claims.iter().map(to_claim).collect();
         record
     }
 
@@ -224,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn links_lead_to_runs_that_are_there_and_never_out_of_their_folder() {
+    fn links_point_to_existing_runs_inside_the_campaign_directory() {
         let root = tempfile::tempdir().unwrap();
         let (page, night) = (root.path().join("pages"), root.path().join("night"));
         let run = night.join("runs/u/x/1");
@@ -233,7 +234,7 @@ mod tests {
         let mut places = Places::of(&page);
         places.add("2026-01-31", vec!["../gone".into(), "../night".into()]);
         let mut record = record(RunVerdict::Pass, &[]);
-        let kept = |record: &Record| places.again("2026-01-31", record);
+        let kept = |record: &Record| places.reproduction("2026-01-31", record);
         assert_eq!(kept(&record).1, Kept::Nothing);
         record.run = Some("runs/u/x/1".into());
         assert_eq!(kept(&record), (record.command.clone(), Kept::Nothing));
@@ -241,8 +242,8 @@ mod tests {
         assert_eq!(kept(&record).1, Kept::Smaller);
         std::fs::write(run.join("report.html"), "").unwrap();
         let page = "../night/runs/u/x/1/report.html".to_owned();
-        let again = "splitbrain repro ../night/runs/u/x/1".to_owned();
-        assert_eq!(kept(&record), (again, Kept::Page(page)));
+        let reproduction = "splitbrain repro ../night/runs/u/x/1".to_owned();
+        assert_eq!(kept(&record), (reproduction, Kept::Page(page)));
         for outside in ["../night/runs/u/x/1", "/etc", "runs/../runs/u/x/1"] {
             record.run = Some(outside.into());
             assert_eq!(kept(&record).1, Kept::Nothing, "{outside}");

@@ -1,8 +1,8 @@
-//! A night as a JUnit report.
+//! Formats a campaign run as a JUnit report.
 //!
-//! JUnit knows passed, failed, broken and skipped. A violation is a failure; a run without a verdict and a failure of the
-//! host are errors; what was not run is skipped: neither looks like a pass. Whether planted bugs were caught as often as they
-//! must be is one case, together with the campaign's thresholds.
+//! A violation is a JUnit failure. A run without a verdict and a host failure are errors. A unit that was not run is
+//! skipped. None of these appears as a pass. A single test case covers the campaign's thresholds and the required
+//! mutant detection rates.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,7 +23,7 @@ impl report::Report {
     /// The report as JUnit XML.
     ///
     /// # Errors
-    /// [`Failure::Host`] if it cannot be made.
+    /// [`Failure::Host`] if the XML cannot be generated.
     pub fn junit(&self) -> Result<String> {
         let (findings, night) = (&self.findings, &self.findings.night);
         let header = &night.plan.header;
@@ -31,7 +31,7 @@ impl report::Report {
         let names = TargetNames::of_plans(&[&night.plan]).remove(0);
         for subject in night.subjects().iter().filter(|subject| !subject.planted) {
             let mut suite = TestSuite::new(subject.name.clone());
-            // Seeds and unit IDs change every night, so the runs of a test are numbered instead.
+            // Seeds and unit IDs change with every campaign run, so the runs of a test are numbered instead.
             let mut numbers: BTreeMap<String, u64> = BTreeMap::new();
             for (unit, record) in night.units().filter(|(unit, _)| unit.subject() == subject.name) {
                 let test = printable(&format!("{}: {}", names.of(unit), unit.conditions()));
@@ -102,9 +102,9 @@ fn case(findings: &Findings, name: String, unit: &Unit, record: Option<&Record>)
     case
 }
 
-fn not_passed(kind: NonSuccessKind, of: &str, message: &str) -> TestCaseStatus {
+fn not_passed(kind: NonSuccessKind, type_name: &str, message: &str) -> TestCaseStatus {
     let mut status = TestCaseStatus::non_success(kind);
-    status.set_type(of).set_message(printable(message));
+    status.set_type(type_name).set_message(printable(message));
     status
 }
 
@@ -116,7 +116,7 @@ mod tests {
     use crate::campaign::synthetic;
 
     #[test]
-    fn only_a_pass_looks_like_one() {
+    fn only_a_pass_is_reported_as_success() {
         let plan = synthetic::plan("2026-01-31", 10);
         let mut verdicts = [
             Some(RunVerdict::Pass),

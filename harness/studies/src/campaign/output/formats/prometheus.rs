@@ -1,4 +1,4 @@
-//! A night as a text file for Prometheus, such as node_exporter's textfile collector reads.
+//! Formats a campaign run as Prometheus metrics, for example for node_exporter's textfile collector.
 
 use crate::campaign::output::report::Report;
 use crate::campaign::output::summary::verdict_name;
@@ -36,9 +36,9 @@ impl Report {
             "1 for the verdict of the latest campaign run, 0 for the others.",
         );
         for verdict in ["pass", "violation", "harness-error", "unknown"] {
-            let is_it = u8::from(verdict == verdict_name(self.verdict()));
+            let value = u8::from(verdict == verdict_name(self.verdict()));
             text += &format!(
-                "splitbrain_campaign_verdict{{campaign=\"{campaign}\",verdict=\"{verdict}\"}} {is_it}\n"
+                "splitbrain_campaign_verdict{{campaign=\"{campaign}\",verdict=\"{verdict}\"}} {value}\n"
             );
         }
         family(
@@ -54,14 +54,15 @@ impl Report {
                 "splitbrain_campaign_signatures",
                 "Failure signatures by their state in the latest campaign run.",
             );
-            // Apart: the failures of a planted bug vary from night to night, and nobody is to be woken by a new one.
+            // Mutants are counted separately: their failures vary between campaign runs, and a new one must not trigger
+            // an alert.
             for (planted, name) in [false, true]
                 .into_iter()
                 .flat_map(|planted| STATES.map(|name| (planted, name)))
             {
-                let is_such =
+                let is_match =
                     |sighting: &&Sighting| sighting.planted == planted && state(sighting.state) == name;
-                let count = sightings.iter().filter(is_such).count();
+                let count = sightings.iter().filter(is_match).count();
                 text += &format!(
                     "splitbrain_campaign_signatures{{campaign=\"{campaign}\",planted=\"{planted}\",state=\"{name}\"}} {count}\n"
                 );
@@ -80,13 +81,13 @@ impl Report {
                 );
             }
         }
-        let walls = night.records.iter().flatten().filter_map(|record| record.wall_ms);
+        let wall_times = night.records.iter().flatten().filter_map(|record| record.wall_ms);
         family(
             &mut text,
             "splitbrain_campaign_run_seconds",
             "Total duration of the runs in the latest campaign run.",
         );
-        let seconds = walls.sum::<u64>() as f64 / 1e3;
+        let seconds = wall_times.sum::<u64>() as f64 / 1e3;
         text += &format!("splitbrain_campaign_run_seconds{{campaign=\"{campaign}\"}} {seconds}\n");
         text
     }
@@ -134,7 +135,7 @@ mod tests {
     use crate::campaign::synthetic;
 
     #[test]
-    fn a_new_failure_of_a_planted_bug_is_none_of_a_clean_system() {
+    fn a_new_mutant_failure_is_not_counted_for_clean_systems() {
         let plan = synthetic::plan("2026-01-31", 4);
         let records = plan.units.iter().map(|unit| {
             let verdict = match unit.mutant {
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_run_is_told_apart_and_each_line_is_a_sample() {
+    fn units_not_run_are_counted_separately_and_each_line_is_a_sample() {
         let plan = synthetic::plan("2026-01-31", 6);
         let records = vec![None; plan.units.len()];
         let text = prometheus(&Findings::of_nights(vec![Night { plan, records }], None, None).unwrap());

@@ -1,7 +1,7 @@
-//! Where the runs of each night were when it was merged, so that a page finds theirs.
+//! The directories that each campaign run was merged from, so that the dashboard can link to its runs.
 //!
-//! A hint, and no result: it is told from the file's own folder, so that both can be moved together, and may have become
-//! wrong. Nothing but links depends on it.
+//! The paths are hints and may be stale; only links depend on them. They are relative to the database's directory, so
+//! that the database and the runs can be moved together.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -20,18 +20,18 @@ CREATE TABLE IF NOT EXISTS folder (
 ) WITHOUT ROWID;
 ";
 
-/// Notes where a night's runs are. A path that is no text cannot be noted, and costs no more than links.
+/// Records the directory of a campaign run. A path that is not UTF-8 is skipped, which only loses links.
 pub(super) fn note(
     transaction: &Transaction<'_>,
     (campaign, night): (&str, &str),
     file: &Path,
-    folder: &CampaignFolder,
+    directory: &CampaignFolder,
 ) -> rusqlite::Result<()> {
     let path = file
         .canonicalize()
         .ok()
-        .zip(folder.path().canonicalize().ok())
-        .and_then(|(file, folder)| Some(relative(file.parent()?, &folder)));
+        .zip(directory.path().canonicalize().ok())
+        .and_then(|(file, directory)| Some(relative(file.parent()?, &directory)));
     if let Some(path) = path.as_deref().and_then(Path::to_str) {
         let mut insert = transaction.prepare_cached("INSERT OR IGNORE INTO folder VALUES (?1, ?2, ?3)")?;
         insert.execute(params![campaign, night, path])?;
@@ -40,7 +40,7 @@ pub(super) fn note(
 }
 
 impl Nights {
-    /// The folders in which the runs of a night were, from the file's own folder.
+    /// The directories that a campaign run was merged from, relative to the database's directory.
     ///
     /// # Errors
     /// If the file cannot be read.
@@ -53,7 +53,7 @@ impl Nights {
         Ok(paths.into_iter().map(PathBuf::from).collect())
     }
 
-    /// Whether a directory holds the plan of this night.
+    /// Whether a directory contains the plan of this campaign run.
     pub(crate) fn is_directory_of(&self, campaign: &str, night: &str, directory: &Path) -> Result<bool> {
         let hashes = self.strings(
             "SELECT plan FROM night WHERE campaign = ?1 AND night = ?2",
@@ -65,7 +65,7 @@ impl Nights {
     }
 }
 
-/// The way from one absolute folder to another.
+/// The relative path from one absolute directory to another.
 pub(crate) fn relative(from: &Path, to: &Path) -> PathBuf {
     let shared = from
         .components()
@@ -73,11 +73,11 @@ pub(crate) fn relative(from: &Path, to: &Path) -> PathBuf {
         .take_while(|(a, b)| a == b)
         .count();
     let up = from.components().skip(shared).map(|_| Component::ParentDir);
-    let way: PathBuf = up.chain(to.components().skip(shared)).collect();
-    if way.as_os_str().is_empty() {
+    let path: PathBuf = up.chain(to.components().skip(shared)).collect();
+    if path.as_os_str().is_empty() {
         PathBuf::from(".")
     } else {
-        way
+        path
     }
 }
 
@@ -86,8 +86,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_way_is_told_from_the_folder_of_the_file() {
-        for (from, to, way) in [
+    fn paths_are_relative_to_the_database_directory() {
+        for (from, to, path) in [
             ("/a/b", "/a/b/c/d", "c/d"),
             ("/a/b", "/a/c", "../c"),
             ("/a/b", "/a/b", "."),
@@ -95,7 +95,7 @@ mod tests {
         ] {
             assert_eq!(
                 relative(Path::new(from), Path::new(to)),
-                Path::new(way),
+                Path::new(path),
                 "{from} {to}"
             );
         }

@@ -1,8 +1,8 @@
-//! All nights in one SQLite file.
+//! The SQLite database of all campaign runs.
 //!
-//! Merging is commutative and idempotent: rows are keyed by what they say, and only ever added. Where a unit was run
-//! twice, by two machines that shared no folder, both results are kept, and the worse one counts. A result that says that it
-//! stands in the place of others, of runs that the host had failed, is taken alone.
+//! Merging is commutative and idempotent: rows are keyed by their contents and are only added. If two machines without
+//! a shared directory ran the same unit, both results are kept and the worse one counts. A result that explicitly
+//! replaces host failures supersedes them.
 
 mod events;
 mod folders;
@@ -22,12 +22,12 @@ use crate::campaign::storage::results::Night;
 use crate::failure::{Failure, Result};
 use crate::output;
 
-/// What SQLite keeps in the file's header, by which it is told from other databases: "SplB".
+/// The application ID in the SQLite header, which identifies a campaign database: "SplB".
 const APPLICATION_ID: i64 = 0x5370_6c42;
 /// The version of the schema. 2 added the table `folder`, and 3 the table `event`.
 const VERSION: i64 = 3;
 /// How long to wait for another merge into the same file.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);
+const BUSY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 
 const TABLES: &str = "
 CREATE TABLE night (
@@ -45,7 +45,7 @@ CREATE TABLE result (
 ) WITHOUT ROWID;
 ";
 
-/// The file.
+/// A campaign database.
 #[derive(Debug)]
 pub struct Nights {
     connection: Connection,
@@ -54,23 +54,23 @@ pub struct Nights {
 }
 
 impl Nights {
-    /// Opens the file, which is created where it is missing.
+    /// Opens the database, and creates it if it does not exist.
     ///
     /// # Errors
-    /// [`Failure::Input`] if it is something else, or from a newer version; [`Failure::Host`] if it cannot be read or
-    /// written.
+    /// [`Failure::Input`] if the file is not a campaign database or is from a newer version; [`Failure::Host`] if it
+    /// cannot be read or written.
     pub fn create(path: &Path) -> Result<Self> {
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
-        let mut nights = Self::connect(path, flags)?;
-        if nights.is_empty()? {
-            nights.create_tables()?;
+        let mut database = Self::connect(path, flags)?;
+        if database.is_empty()? {
+            database.create_tables()?;
         }
-        nights.check_version()?;
-        nights.upgrade()?;
-        Ok(nights)
+        database.check_version()?;
+        database.upgrade()?;
+        Ok(database)
     }
 
-    /// Opens a file that is there.
+    /// Opens an existing database.
     ///
     /// # Errors
     /// As [`Self::create`], and if it is missing.
@@ -84,14 +84,14 @@ impl Nights {
         }
         // An interrupted merge leaves a journal, which only a writable connection can roll back. SQLite falls back to
         // reading if the file is write-protected.
-        let nights = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
-        let guarded = nights.connection.pragma_update(None, "query_only", true);
-        guarded.map_err(|error| nights.failure(&error))?;
-        if nights.is_empty()? {
-            return Err(no_runs(&nights.name));
+        let database = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+        let guarded = database.connection.pragma_update(None, "query_only", true);
+        guarded.map_err(|error| database.failure(&error))?;
+        if database.is_empty()? {
+            return Err(no_runs(&database.name));
         }
-        nights.check_version()?;
-        Ok(nights)
+        database.check_version()?;
+        Ok(database)
     }
 
     fn connect(path: &Path, flags: OpenFlags) -> Result<Self> {
@@ -99,8 +99,8 @@ impl Nights {
         let connection = Connection::open_with_flags(path, flags | OpenFlags::SQLITE_OPEN_NO_MUTEX);
         let connection = connection.map_err(|error| failure(&name, &error))?;
         connection
-            .busy_timeout(PATIENCE)
-            // A merge then does not touch the file before it commits.
+            .busy_timeout(BUSY_TIMEOUT)
+            // Prevents a merge from modifying the file before it commits.
             .and_then(|()| connection.pragma_update(None, "cache_spill", false))
             .map_err(|error| failure(&name, &error))?;
         Ok(Self {
@@ -124,7 +124,7 @@ impl Nights {
         let name = self.name.clone();
         let create = |connection: &mut Connection| -> rusqlite::Result<()> {
             let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            // Another merge may have been first.
+            // A concurrent merge may have created the tables.
             let tables: i64 =
                 transaction.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))?;
             if tables == 0 {
@@ -139,7 +139,7 @@ impl Nights {
         create(&mut self.connection).map_err(|error| failure(&name, &error))
     }
 
-    /// Adds what an older version did not have.
+    /// Adds the tables that an older schema lacks.
     fn upgrade(&mut self) -> Result<()> {
         if self.pragma("user_version")? == VERSION {
             return Ok(());
@@ -184,26 +184,26 @@ impl Nights {
         failure(&self.name, error)
     }
 
-    /// Takes in what folders hold: all of them or, where one of them cannot be used, none.
+    /// Merges campaign directories atomically: if one is invalid, none is merged.
     ///
     /// # Errors
-    /// [`Failure::Input`] if a plan or a result cannot be used, or a campaign had another plan on the same night.
-    pub fn merge(&mut self, folders: &[CampaignFolder]) -> Result<()> {
+    /// [`Failure::Input`] if a plan or a result is invalid, or the campaign has another plan with the same label.
+    pub fn merge(&mut self, directories: &[CampaignFolder]) -> Result<()> {
         let name = self.name.clone();
         let fail = |error: rusqlite::Error| failure(&name, &error);
         let transaction = self
             .connection
             .transaction_with_behavior(TransactionBehavior::Immediate)
             .map_err(fail)?;
-        for folder in folders {
-            let night = Night::of_folder(folder)?;
+        for directory in directories {
+            let night = Night::of_folder(directory)?;
             let header = &night.plan.header;
             let known = known_plan(&transaction, header).map_err(fail)?;
             if let Some(known) = known.filter(|known| *known != header.hash) {
                 return Err(Failure::Input(format!(
                     "{} has the plan {} for {} on {}, but the database already has the plan {}: two plans for one \
                      date cannot be merged; plan one of them with another --night",
-                    folder.path().display(),
+                    directory.path().display(),
                     &header.hash[..16],
                     header.campaign,
                     header.night,
@@ -211,9 +211,9 @@ impl Nights {
                 )));
             }
             insert(&transaction, &night).map_err(fail)?;
-            events::merge(&transaction, &name, header, folder)?;
-            let of_night = (header.campaign.as_str(), header.night.as_str());
-            folders::note(&transaction, of_night, &self.path, folder).map_err(fail)?;
+            events::merge(&transaction, &name, header, directory)?;
+            let run_key = (header.campaign.as_str(), header.night.as_str());
+            folders::note(&transaction, run_key, &self.path, directory).map_err(fail)?;
         }
         transaction.commit().map_err(fail)?;
         let marker = unfinished_marker(&self.path);
@@ -225,15 +225,15 @@ impl Nights {
         }
     }
 
-    /// Records why the latest nightly run is not in a database. The next merge removes that.
+    /// Records why the latest nightly run is not in the database. The next merge removes the marker.
     ///
     /// # Errors
     /// [`Failure::Host`] if it cannot be written.
-    pub fn mark_unfinished(path: &Path, why: &str) -> Result<()> {
-        write_durably(&unfinished_marker(path), why.as_bytes())
+    pub fn mark_unfinished(path: &Path, reason: &str) -> Result<()> {
+        write_durably(&unfinished_marker(path), reason.as_bytes())
     }
 
-    /// What [`Self::mark_unfinished`] has recorded.
+    /// The reason that [`Self::mark_unfinished`] recorded.
     pub(crate) fn unfinished(&self) -> Option<String> {
         std::fs::read_to_string(unfinished_marker(&self.path)).ok()
     }
@@ -246,10 +246,10 @@ impl Nights {
         self.strings("SELECT DISTINCT campaign FROM night ORDER BY campaign", &[])
     }
 
-    /// The nights of a campaign, oldest first; of the only campaign where none is named.
+    /// The runs of a campaign, oldest first. The name is optional if the database has only one campaign.
     ///
     /// # Errors
-    /// [`Failure::Usage`] if there is none, or nobody can tell which is meant; [`Failure::Input`] if the file is damaged.
+    /// [`Failure::Usage`] if the campaign is missing or ambiguous; [`Failure::Input`] if the file is corrupt.
     pub fn of_campaign(&self, campaign: Option<&str>) -> Result<Vec<Night>> {
         let all = self.campaigns()?;
         let campaign = match (campaign, all.as_slice()) {
@@ -264,8 +264,8 @@ impl Nights {
                 )));
             }
         };
-        let nights = self.labels(campaign)?;
-        nights.iter().map(|night| self.night(campaign, night)).collect()
+        let labels = self.labels(campaign)?;
+        labels.iter().map(|night| self.night(campaign, night)).collect()
     }
 
     /// The labels of a campaign's runs, oldest first.
@@ -286,7 +286,7 @@ impl Nights {
     }
 
     pub(crate) fn night(&self, campaign: &str, night: &str) -> Result<Night> {
-        let damaged = |error: String| {
+        let corrupt = |error: String| {
             Failure::Input(format!(
                 "{}: {campaign}, campaign run {night}: {error}",
                 self.name
@@ -301,9 +301,9 @@ impl Nights {
             &[campaign, night],
         )?;
         let lines: Vec<String> = header.into_iter().chain(units).collect();
-        let plan = Plan::parse(&lines.join("\n")).map_err(damaged)?;
+        let plan = Plan::parse(&lines.join("\n")).map_err(corrupt)?;
         let records = self.strings(
-            // The hash has no line break in it, and the record stands on one line.
+            // Neither the hash nor the record contains a line break.
             "SELECT hash || char(10) || record FROM result WHERE campaign = ?1 AND night = ?2 ORDER BY unit, hash",
             &[campaign, night],
         )?;
@@ -311,28 +311,28 @@ impl Nights {
         for text in &records {
             let (hash, line) = text.split_once('\n').unwrap_or_default();
             if sha256(line.as_bytes()) != hash {
-                return Err(damaged(
+                return Err(corrupt(
                     "a result is corrupt: its hash does not match; restore the database from a backup, or merge the \
                      campaign directories into a new one"
                         .to_owned(),
                 ));
             }
-            let record = Record::parse_line(line).map_err(damaged)?;
-            record.is_of(&plan).map_err(damaged)?;
+            let record = Record::parse_line(line).map_err(corrupt)?;
+            record.is_of(&plan).map_err(corrupt)?;
             found.push((hash, record));
         }
         let replaced: BTreeSet<String> = found
             .iter()
             .flat_map(|(_, record)| record.replaces.clone())
             .collect();
-        let mut of_units: BTreeMap<String, Record> = BTreeMap::new();
+        let mut by_unit: BTreeMap<String, Record> = BTreeMap::new();
         for (_, record) in found.into_iter().filter(|(hash, _)| !replaced.contains(*hash)) {
-            match of_units.get_mut(&record.unit) {
+            match by_unit.get_mut(&record.unit) {
                 Some(known) => known.join(record),
-                None => drop(of_units.insert(record.unit.clone(), record)),
+                None => drop(by_unit.insert(record.unit.clone(), record)),
             }
         }
-        let records = plan.units.iter().map(|unit| of_units.remove(&unit.id)).collect();
+        let records = plan.units.iter().map(|unit| by_unit.remove(&unit.id)).collect();
         Ok(Night { plan, records })
     }
 }
@@ -358,8 +358,8 @@ fn insert(transaction: &Transaction<'_>, night: &Night) -> rusqlite::Result<()> 
         transaction.prepare_cached("INSERT OR IGNORE INTO unit VALUES (?1, ?2, ?3, ?4, ?5)")?;
     let mut insert_result =
         transaction.prepare_cached("INSERT OR IGNORE INTO result VALUES (?1, ?2, ?3, ?4, ?5, ?6)")?;
-    for (place, (unit, record)) in (0_i64..).zip(night.units()) {
-        insert_unit.execute(params![campaign, date, place, unit.id, text(unit)])?;
+    for (index, (unit, record)) in (0_i64..).zip(night.units()) {
+        insert_unit.execute(params![campaign, date, index, unit.id, text(unit)])?;
         if let Some(record) = record {
             let line = record.line();
             let (hash, verdict) = (sha256(line.as_bytes()), text(&record.verdict));

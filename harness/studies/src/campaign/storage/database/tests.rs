@@ -1,4 +1,4 @@
-//! Merging, and what is refused.
+//! Tests of merging and of rejected input.
 
 use proptest::prelude::*;
 use splitbrain_reports::results::RunVerdict;
@@ -8,8 +8,8 @@ use super::*;
 use crate::campaign::synthetic;
 use crate::exit::Exit;
 
-/// A folder with a part of a night's results. Which `attempt` it is shows in them.
-fn folder(
+/// A directory with a subset of the results of a campaign run. The results differ by `attempt`.
+fn directory(
     root: &TempDir,
     name: &str,
     night: &str,
@@ -17,20 +17,20 @@ fn folder(
     attempt: u64,
 ) -> CampaignFolder {
     let plan = synthetic::plan(night, 12);
-    let folder = CampaignFolder::plan(&root.path().join(name), &plan).unwrap();
+    let directory = CampaignFolder::plan(&root.path().join(name), &plan).unwrap();
     let verdicts = [RunVerdict::Pass, RunVerdict::Unknown, RunVerdict::Violation];
     for (at, unit) in plan.units.iter().enumerate().filter(|(at, _)| part(*at)) {
         let verdict = verdicts[(at + attempt as usize) % 3];
         let mut record = synthetic::record(&plan, unit, verdict, "a");
         record.ok = attempt;
-        folder.keep(unit, &record).unwrap();
+        directory.keep(unit, &record).unwrap();
     }
-    folder
+    directory
 }
 
-/// All that the file says.
+/// All plan, unit and result rows of the database.
 fn rows(path: &Path) -> Vec<String> {
-    let nights = Nights::open(path).unwrap();
+    let database = Nights::open(path).unwrap();
     let queries = [
         "SELECT campaign || night || plan || header FROM night ORDER BY 1",
         "SELECT campaign || night || place || id || unit FROM unit ORDER BY 1",
@@ -38,27 +38,27 @@ fn rows(path: &Path) -> Vec<String> {
     ];
     queries
         .iter()
-        .flat_map(|query| nights.strings(query, &[]).unwrap())
+        .flat_map(|query| database.strings(query, &[]).unwrap())
         .collect()
 }
 
 fn parts(root: &TempDir) -> Vec<CampaignFolder> {
     vec![
-        folder(root, "a", "2026-01-30", |_| true, 0),
-        folder(root, "b", "2026-01-31", |at| at % 2 == 0, 0),
-        folder(root, "c", "2026-01-31", |at| at % 2 == 1, 0),
-        // The same units once more, as another machine found them.
-        folder(root, "d", "2026-01-31", |at| at < 4, 1),
-        folder(root, "e", "2026-02-01", |_| false, 0),
+        directory(root, "a", "2026-01-30", |_| true, 0),
+        directory(root, "b", "2026-01-31", |at| at % 2 == 0, 0),
+        directory(root, "c", "2026-01-31", |at| at % 2 == 1, 0),
+        // The same units, with results from another machine.
+        directory(root, "d", "2026-01-31", |at| at < 4, 1),
+        directory(root, "e", "2026-02-01", |_| false, 0),
     ]
 }
 
 fn merged(path: &Path, order: &[usize], parts: &[CampaignFolder]) -> Vec<String> {
-    let mut nights = Nights::create(path).unwrap();
+    let mut database = Nights::create(path).unwrap();
     for at in order {
-        nights.merge(std::slice::from_ref(&parts[*at])).unwrap();
+        database.merge(std::slice::from_ref(&parts[*at])).unwrap();
     }
-    drop(nights);
+    drop(database);
     rows(path)
 }
 
@@ -83,46 +83,46 @@ proptest! {
 }
 
 #[test]
-fn nights_come_back_as_they_were_and_the_worse_of_two_results_counts() {
+fn campaign_runs_round_trip_and_the_worse_of_two_results_counts() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("nights.sqlite");
     let parts = parts(&root);
     Nights::create(&path).unwrap().merge(&parts).unwrap();
-    let nights = Nights::open(&path).unwrap().of_campaign(None).unwrap();
-    let names: Vec<&str> = nights
+    let runs = Nights::open(&path).unwrap().of_campaign(None).unwrap();
+    let names: Vec<&str> = runs
         .iter()
         .map(|night| night.plan.header.night.as_str())
         .collect();
     assert_eq!(names, ["2026-01-30", "2026-01-31", "2026-02-01"]);
-    assert_eq!(nights[0], Night::of_folder(&parts[0]).unwrap());
-    assert!(nights[1].records.iter().all(Option::is_some));
+    assert_eq!(runs[0], Night::of_folder(&parts[0]).unwrap());
+    assert!(runs[1].records.iter().all(Option::is_some));
     // Units 0 to 3 were run twice: pass and unknown, unknown and violation, violation and pass, pass and unknown.
-    let verdicts: Vec<_> = nights[1].records[..4]
+    let verdicts: Vec<_> = runs[1].records[..4]
         .iter()
         .flatten()
         .map(|record| record.verdict)
         .collect();
     use RunVerdict::{Unknown, Violation};
     assert_eq!(verdicts, [Unknown, Violation, Violation, Unknown]);
-    assert_eq!(nights[2].tally().not_run, 12);
+    assert_eq!(runs[2].tally().not_run, 12);
 }
 
-/// The first unit of a night as machines that share no folder found it, in any order of merging.
+/// The result of the first unit after merging, in the given order, from machines that share no directory.
 fn first_unit_of(results: &[Record], order: &[usize]) -> Record {
     let root = tempfile::tempdir().unwrap();
     let plan = synthetic::plan("2026-01-31", 2);
-    let mut nights = Nights::create(&root.path().join("nights.sqlite")).unwrap();
+    let mut database = Nights::create(&root.path().join("nights.sqlite")).unwrap();
     for at in order {
-        let folder = CampaignFolder::plan(&root.path().join(at.to_string()), &plan).unwrap();
-        folder.keep(&plan.units[0], &results[*at]).unwrap();
-        nights.merge(&[folder]).unwrap();
+        let directory = CampaignFolder::plan(&root.path().join(at.to_string()), &plan).unwrap();
+        directory.keep(&plan.units[0], &results[*at]).unwrap();
+        database.merge(&[directory]).unwrap();
     }
-    let mut night = nights.of_campaign(None).unwrap().remove(0);
+    let mut night = database.of_campaign(None).unwrap().remove(0);
     night.records[0].take().unwrap()
 }
 
 #[test]
-fn of_two_violations_of_a_unit_both_are_known() {
+fn both_violations_of_a_unit_are_kept() {
     let plan = synthetic::plan("2026-01-31", 2);
     let found =
         ["known", "new"].map(|name| synthetic::record(&plan, &plan.units[0], RunVerdict::Violation, name));
@@ -138,16 +138,16 @@ fn of_two_violations_of_a_unit_both_are_known() {
 }
 
 #[test]
-fn a_result_that_replaces_a_harness_error_stands_alone_and_any_other_beside_it() {
+fn only_an_explicit_replacement_supersedes_a_harness_error() {
     let plan = synthetic::plan("2026-01-31", 2);
     let of = |verdict| synthetic::record(&plan, &plan.units[0], verdict, "a");
     let failed = of(RunVerdict::HarnessError);
     let mut failed_again = of(RunVerdict::HarnessError);
     failed_again.ok = 1;
     failed_again.replace(&failed);
-    let mut mended = of(RunVerdict::Pass);
-    mended.replace(&failed_again);
-    let found = [failed, failed_again, mended, of(RunVerdict::Pass)];
+    let mut fixed = of(RunVerdict::Pass);
+    fixed.replace(&failed_again);
+    let found = [failed, failed_again, fixed, of(RunVerdict::Pass)];
     for order in [&[0, 2][..], &[2, 0], &[1, 2, 0]] {
         assert_eq!(
             first_unit_of(&found, order).verdict,
@@ -155,7 +155,7 @@ fn a_result_that_replaces_a_harness_error_stands_alone_and_any_other_beside_it()
             "{order:?}"
         );
     }
-    // That another machine found nothing mends no host.
+    // A pass on another machine does not clear a host failure.
     for order in [&[0, 3][..], &[3, 0], &[3, 1, 0]] {
         assert_eq!(
             first_unit_of(&found, order).verdict,
@@ -166,10 +166,10 @@ fn a_result_that_replaces_a_harness_error_stands_alone_and_any_other_beside_it()
 }
 
 #[test]
-fn two_plans_of_one_night_are_refused_and_nothing_is_taken_in() {
+fn two_plans_for_one_date_are_rejected_and_nothing_is_merged() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("nights.sqlite");
-    let good = folder(&root, "a", "2026-01-31", |_| true, 0);
+    let good = directory(&root, "a", "2026-01-31", |_| true, 0);
     let other = CampaignFolder::plan(&root.path().join("b"), &synthetic::plan("2026-01-31", 14)).unwrap();
     let failure = Nights::create(&path)
         .unwrap()
@@ -181,21 +181,21 @@ fn two_plans_of_one_night_are_refused_and_nothing_is_taken_in() {
         "{failure}"
     );
     assert!(rows(&path).is_empty());
-    let mut nights = Nights::create(&path).unwrap();
-    nights.merge(&[good]).unwrap();
+    let mut database = Nights::create(&path).unwrap();
+    database.merge(&[good]).unwrap();
     let kept = rows(&path);
-    assert!(nights.merge(&[other]).is_err());
+    assert!(database.merge(&[other]).is_err());
     assert_eq!(rows(&path), kept);
 }
 
-fn refused(path: &Path) -> String {
+fn rejection(path: &Path) -> String {
     let failure = Nights::create(path).unwrap_err();
     assert_eq!(failure.exit(), Exit::Usage, "{failure}");
     failure.to_string()
 }
 
 #[test]
-fn other_files_and_newer_ones_are_refused_and_left_as_they_are() {
+fn foreign_and_newer_files_are_rejected() {
     let root = tempfile::tempdir().unwrap();
     let path = |name: &str| -> PathBuf { root.path().join(name) };
     std::fs::write(
@@ -203,18 +203,18 @@ fn other_files_and_newer_ones_are_refused_and_left_as_they_are() {
         "hello, this is a text and no database at all\n".repeat(50),
     )
     .unwrap();
-    assert!(refused(&path("text")).contains("not a campaign database"));
+    assert!(rejection(&path("text")).contains("not a campaign database"));
     Connection::open(path("foreign"))
         .unwrap()
         .execute_batch("CREATE TABLE t (x)")
         .unwrap();
-    assert!(refused(&path("foreign")).contains("not a campaign database"));
+    assert!(rejection(&path("foreign")).contains("not a campaign database"));
     drop(Nights::create(&path("newer")).unwrap());
     Connection::open(path("newer"))
         .unwrap()
         .pragma_update(None, "user_version", VERSION + 1)
         .unwrap();
-    assert!(refused(&path("newer")).contains("upgrade Splitbrain"));
+    assert!(rejection(&path("newer")).contains("upgrade Splitbrain"));
     assert!(
         Nights::open(&path("missing"))
             .unwrap_err()
@@ -224,7 +224,7 @@ fn other_files_and_newer_ones_are_refused_and_left_as_they_are() {
 }
 
 #[test]
-fn a_file_of_the_first_version_gets_what_it_lacks_and_keeps_what_it_has() {
+fn a_version_1_database_is_upgraded_without_data_loss() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("nights.sqlite");
     let parts = parts(&root);
@@ -234,29 +234,29 @@ fn a_file_of_the_first_version_gets_what_it_lacks_and_keeps_what_it_has() {
     old.execute_batch("DROP TABLE folder; PRAGMA user_version = 1")
         .unwrap();
     drop(old);
-    let no_folders = Nights::open(&path)
+    let directories = Nights::open(&path)
         .unwrap()
         .folders("made-up", "2026-01-30")
         .unwrap();
-    assert!(no_folders.is_empty());
-    let mut nights = Nights::create(&path).unwrap();
+    assert!(directories.is_empty());
+    let mut database = Nights::create(&path).unwrap();
     assert_eq!(rows(&path), kept);
-    nights.merge(&parts).unwrap();
+    database.merge(&parts).unwrap();
     assert_eq!(
-        nights.folders("made-up", "2026-01-31").unwrap(),
+        database.folders("made-up", "2026-01-31").unwrap(),
         ["b", "c", "d"].map(PathBuf::from)
     );
 }
 
 #[test]
-fn a_corrupt_or_foreign_result_is_refused_by_its_file() {
+fn a_corrupt_or_foreign_result_is_rejected_with_its_file_name() {
     let root = tempfile::tempdir().unwrap();
-    let folder = folder(&root, "a", "2026-01-31", |_| true, 0);
-    let plan = Plan::read(&folder.plan_file()).unwrap();
-    let file = folder.record_file(&plan.units[3]);
+    let directory = directory(&root, "a", "2026-01-31", |_| true, 0);
+    let plan = Plan::read(&directory.plan_file()).unwrap();
+    let file = directory.record_file(&plan.units[3]);
     let good = std::fs::read_to_string(&file).unwrap();
-    let mut nights = Nights::create(&root.path().join("nights.sqlite")).unwrap();
-    let elsewhere = std::fs::read_to_string(folder.record_file(&plan.units[4])).unwrap();
+    let mut database = Nights::create(&root.path().join("nights.sqlite")).unwrap();
+    let other_unit = std::fs::read_to_string(directory.record_file(&plan.units[4])).unwrap();
     let newer = {
         let line = good
             .lines()
@@ -269,12 +269,12 @@ fn a_corrupt_or_foreign_result_is_refused_by_its_file() {
         (good.replacen("made up", "made uq", 1), "corrupt"),
         (good[..good.len() / 2].to_owned(), "corrupt"),
         (String::new(), "corrupt"),
-        (elsewhere, "belongs to the unit"),
+        (other_unit, "belongs to the unit"),
         (newer, "upgrade Splitbrain"),
     ];
     for (text, expected) in cases {
         std::fs::write(&file, text).unwrap();
-        let failure = nights.merge(std::slice::from_ref(&folder)).unwrap_err();
+        let failure = database.merge(std::slice::from_ref(&directory)).unwrap_err();
         let message = failure.to_string();
         assert!(
             message.contains(expected) && message.contains(&plan.units[3].id),
@@ -283,21 +283,21 @@ fn a_corrupt_or_foreign_result_is_refused_by_its_file() {
         assert_eq!(failure.exit(), Exit::Usage);
     }
     std::fs::write(&file, good).unwrap();
-    std::fs::copy(&file, folder.units().join("0123456789abcdef.jsonl")).unwrap();
-    let message = nights.merge(&[folder]).unwrap_err().to_string();
+    std::fs::copy(&file, directory.units().join("0123456789abcdef.jsonl")).unwrap();
+    let message = database.merge(&[directory]).unwrap_err().to_string();
     assert!(message.contains("not in the plan"), "{message}");
 }
 
 #[test]
-fn a_result_that_was_changed_in_the_file_is_found_out() {
+fn a_result_modified_in_the_database_is_detected() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("nights.sqlite");
     merged(&path, &[0], &parts(&root));
     Nights::open(&path).unwrap().of_campaign(None).unwrap();
     let connection = Connection::open(&path).unwrap();
-    let to_green =
+    let to_pass =
         "UPDATE result SET record = replace(record, '\"verdict\":\"violation\"', '\"verdict\":\"pass\"')";
-    assert!(connection.execute(to_green, []).unwrap() > 0);
+    assert!(connection.execute(to_pass, []).unwrap() > 0);
     let failure = Nights::open(&path).unwrap().of_campaign(None).unwrap_err();
     assert_eq!(failure.exit(), Exit::Usage);
     assert!(failure.to_string().contains("a result is corrupt"), "{failure}");
