@@ -83,9 +83,9 @@ def exit_on_disk_error() -> Iterator[None]:
 class Storage:
     """The durable state: the epoch, a checkpoint of the items, and a journal of the later batches."""
 
-    def __init__(self, directory: Path, bug: str) -> None:
+    def __init__(self, directory: Path, bugs: list[str]) -> None:
         self.directory = directory
-        self.bug = bug
+        self.bugs = bugs
         self.journal_size = 0
         with exit_on_disk_error():
             self.epoch: int = self.read("epoch", 0)
@@ -116,7 +116,7 @@ class Storage:
                 file.write(json.dumps(content))
                 file.flush()
                 # Bug held-out-2: a checkpoint is renamed without being synced.
-                if self.bug != "held-out-2" or name != "checkpoint":
+                if "held-out-2" not in self.bugs or name != "checkpoint":
                     os.fsync(file.fileno())
             temporary.rename(self.directory / name)
             directory = os.open(self.directory, os.O_RDONLY)
@@ -226,7 +226,7 @@ class Primary:
 
     async def submit(self, request: Request) -> Response:
         # Bug paused-lease: reads rely on a lease that is counted in ticks, which stop while the process is paused.
-        if self.node.bug == "paused-lease" and request.method == "GET" and self.has_lease():
+        if "paused-lease" in self.node.bugs and request.method == "GET" and self.has_lease():
             item = self.storage.items.get(request.path)
             if item is None or item["version"][:2] <= self.committed:
                 return self.read(item)
@@ -254,9 +254,9 @@ class Primary:
         if request.method == "GET":
             return self.read(item)
         # Bug ignored-etag: the server does not evaluate If-Match.
-        if "if-match" in request.headers and self.node.bug != "ignored-etag":
+        if "if-match" in request.headers and "ignored-etag" not in self.node.bugs:
             # Bug held-out-1: the condition does not see the earlier writes of the same batch.
-            current = stored if self.node.bug == "held-out-1" else item
+            current = stored if "held-out-1" in self.node.bugs else item
             if current is None or self.etag(current) != request.headers["if-match"]:
                 return Response(412, {})
         changes[request.path] = {"value": json.loads(request.body), "version": [*self.next_position(), number]}
@@ -294,7 +294,7 @@ class Primary:
 
     def quorum(self) -> int:
         # Bug shrinking-quorum: a backup that has timed out no longer counts toward the size of the cluster.
-        if self.node.bug == "shrinking-quorum":
+        if "shrinking-quorum" in self.node.bugs:
             return (1 + len(self.responsive_backups())) // 2 + 1
         return self.node.majority
 
@@ -322,7 +322,7 @@ class Primary:
             if batch["previous"] == backup.position:
                 return {"batches": list(self.backlog)[index:]}
         # Bug held-out-3: a backup of this epoch receives the backlog even if that begins after its position.
-        if self.node.bug == "held-out-3" and backup.position[0] == self.epoch:
+        if "held-out-3" in self.node.bugs and backup.position[0] == self.epoch:
             return {"batches": list(self.backlog)}
         return {"copy": self.storage.copy()}
 
@@ -352,11 +352,11 @@ class Primary:
 class Node:
     """Failure detection, elections, and the role of a backup."""
 
-    def __init__(self, host: str, peers: list[str], storage: Storage, bug: str) -> None:
+    def __init__(self, host: str, peers: list[str], storage: Storage, bugs: list[str]) -> None:
         self.host = host
         self.peers = peers
         self.storage = storage
-        self.bug = bug
+        self.bugs = bugs
         self.majority = (len(peers) + 1) // 2 + 1
         self.primary: Primary | None = None
         self.primary_host: str | None = None
@@ -407,7 +407,7 @@ class Node:
 
     def on_vote(self, message: Message) -> Message:
         # Bug stale-promotion: voters do not check that the candidate has all of their data.
-        is_recent = message["position"] >= self.storage.position or self.bug == "stale-promotion"
+        is_recent = message["position"] >= self.storage.position or "stale-promotion" in self.bugs
         # A vote raises the voter's epoch, so a node votes at most once in each.
         granted = is_recent and self.suspects_primary() and message["epoch"] > self.storage.epoch
         if granted and message["type"] == "vote":
@@ -479,11 +479,14 @@ async def main() -> None:
     parser.add_argument("--host", required=True, help="this node's address")
     parser.add_argument("--peer", action="append", default=[], help="another node's address; can be repeated")
     parser.add_argument("--data", type=Path, required=True, help="the data directory")
-    parser.add_argument("--bug", choices=["none", *BUGS], default="none", help="the deliberate bug to enable")
+    parser.add_argument("--bug", default="none", help="the deliberate bugs to enable, joined by +")
     options = parser.parse_args()
+    bugs = options.bug.split("+")
+    if unknown := [name for name in bugs if name not in ("none", *BUGS)]:
+        parser.error(f"unknown bug '{unknown[0]}'; set --bug to one or more of none, {', '.join(BUGS)}, joined by +")
     logging.basicConfig(stream=sys.stderr, level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
 
-    node = Node(options.host, options.peer, Storage(options.data, options.bug), options.bug)
+    node = Node(options.host, options.peer, Storage(options.data, bugs), bugs)
     async with (
         await asyncio.start_server(node.serve_peer, options.host, PEER_PORT, limit=1 << 26),
         await asyncio.start_server(node.serve_client, options.host, CLIENT_PORT),

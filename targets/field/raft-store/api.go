@@ -64,7 +64,7 @@ func (a *api) route(r *http.Request, body []byte) response {
 		return failure(http.StatusServiceUnavailable, errNoLeader)
 	}
 	// Bug forward-retry: a write is retried too, although the first attempt may have been executed.
-	retry := r.Method == http.MethodGet || *bug == "forward-retry"
+	retry := r.Method == http.MethodGet || bugs["forward-retry"]
 	for ctx.Err() == nil {
 		if leader != raft.None {
 			var result response

@@ -16,20 +16,26 @@ import (
 	"strings"
 )
 
-var bug = flag.String("bug", "none", "the deliberate bug to enable; see bugs.tsv")
+var bug = flag.String("bug", "none", "the deliberate bugs to enable, joined by +; see bugs.tsv")
 
 var knownBugs = []string{
 	"none", "local-read", "snapshot-omits-keys", "early-ack", "forward-retry", "deferred-fsync",
 	"held-out-1", "held-out-2",
 }
 
-func checkBug() {
+// bugs records whether each known bug is enabled.
+var bugs = map[string]bool{}
+
+func enableBugs() {
 	for _, name := range knownBugs {
-		if name == *bug {
-			return
-		}
+		bugs[name] = false
 	}
-	log.Fatalf("unknown bug %q; set --bug to one of %s", *bug, strings.Join(knownBugs, ", "))
+	for _, name := range strings.Split(*bug, "+") {
+		if _, known := bugs[name]; !known {
+			log.Fatalf("unknown bug %q; set --bug to one or more of %s, joined by +", name, strings.Join(knownBugs, ", "))
+		}
+		bugs[name] = true
+	}
 }
 
 func main() {
@@ -38,7 +44,7 @@ func main() {
 	dir := flag.String("data", ".", "the data directory")
 	flag.Parse()
 	log.SetFlags(log.Ltime | log.Lmicroseconds)
-	checkBug()
+	enableBugs()
 
 	addresses := map[uint64]string{}
 	for i, address := range strings.Split(*cluster, ",") {

@@ -89,7 +89,7 @@ func startNode(id uint64, addresses map[uint64]string, dir string) *node {
 	}
 	n.rewriteLog()
 	// Bug held-out-2: the node assumes that it has applied all committed entries, but has only restored the snapshot.
-	if *bug == "held-out-2" {
+	if bugs["held-out-2"] {
 		n.applied = n.hardState().Commit
 	}
 
@@ -179,7 +179,7 @@ func (n *node) process(ready raft.Ready) {
 		if w := n.waiters[c.ID]; w != nil {
 			w.index = entry.Index
 			// Bug early-ack: an unconditional write is acknowledged when it is in the leader's log.
-			if *bug == "early-ack" && c.Previous == "" {
+			if bugs["early-ack"] && c.Previous == "" {
 				n.complete(c.ID, true)
 			}
 		}
@@ -209,7 +209,7 @@ func (n *node) apply(entry raftpb.Entry) {
 	stored := n.state.apply(c)
 	n.applied, n.appliedTerm = entry.Index, entry.Term
 	// Bug held-out-1: requests are matched by index, although another leader may have replaced their entries.
-	if *bug == "held-out-1" {
+	if bugs["held-out-1"] {
 		for id, w := range n.waiters {
 			if !w.isRead && w.index == entry.Index {
 				n.complete(id, stored)
@@ -280,7 +280,7 @@ func (n *node) put(ctx context.Context, c command) (bool, error) {
 // get returns the value of a key, or "" if it has none.
 func (n *node) get(ctx context.Context, key string) (string, error) {
 	// Bug local-read: an established leader does not ask a quorum whether it still leads.
-	if *bug != "local-read" || !n.isEstablishedLeader() {
+	if !bugs["local-read"] || !n.isEstablishedLeader() {
 		_, err := n.request(ctx, true, func(id string) error {
 			n.raft.ReadIndex([]byte(id))
 			return nil

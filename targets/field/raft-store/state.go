@@ -53,7 +53,7 @@ func (s state) snapshot() []byte {
 			must(encoder.Encode(chunk))
 			chunk = state{}
 			// Bug snapshot-omits-keys: the key that did not fit is not added to the next chunk.
-			if *bug == "snapshot-omits-keys" {
+			if bugs["snapshot-omits-keys"] {
 				continue
 			}
 		}

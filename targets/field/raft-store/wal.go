@@ -82,7 +82,7 @@ func (w *wal) sync() {
 func (w *wal) append(r record, mustSync bool) {
 	w.write(r)
 	// Bug deferred-fsync: the log is synced periodically, instead of before the node responds.
-	if *bug == "deferred-fsync" {
+	if bugs["deferred-fsync"] {
 		mustSync = time.Since(w.lastSync) > syncInterval
 	}
 	if mustSync {
