@@ -92,6 +92,9 @@ pub(super) fn select_tail<'a>(all: impl Iterator<Item = &'a str>, count: usize) 
     // A long dump must displace neither the reason for it nor its frame.
     let reason = fatal_line(&lines);
     let frame = reason.and_then(|from| (from..lines.len()).find(|at| is_of_program(lines[*at])));
+    // The same applies to a long usage text.
+    let usage = usage_line(&lines).filter(|_| reason.is_none());
+    let (reason, frame) = usage.map_or((reason, frame), |at| (Some(at - 1), Some(at)));
     let mut places = Vec::from_iter(0..lines.len());
     places.sort_by_key(|at| (Some(*at) != reason, Some(*at) != frame, Reverse(*at)));
     places.truncate(count);
@@ -103,10 +106,22 @@ fn fatal_line(lines: &[impl AsRef<str>]) -> Option<usize> {
     lines.iter().rposition(|line| is_fatal(line.as_ref()))
 }
 
-/// The panic or exception among the last lines of a process, or else the very last line.
+/// The start of a usage text that follows an error about the arguments, as in Go. Python's `argparse` prints the error last.
+fn usage_line(lines: &[impl AsRef<str>]) -> Option<usize> {
+    let is_usage = |line: &str| {
+        ["Usage:", "usage:", "Usage of "]
+            .iter()
+            .any(|it| line.starts_with(it))
+    };
+    let at = lines.iter().rposition(|line| is_usage(line.as_ref()))?;
+    (at > 0 && !lines.last()?.as_ref().contains(": error: ")).then_some(at)
+}
+
+/// The panic or exception among the last lines of a process, or else the line before its usage text, or the very last line.
 #[must_use]
 pub fn reason_for_exit(lines: &[String]) -> Option<String> {
-    fatal_message(lines).or_else(|| lines.last().cloned())
+    let end = usage_line(lines).unwrap_or(lines.len());
+    fatal_message(lines).or_else(|| lines[..end].last().cloned())
 }
 
 /// The panic or exception among the last lines of a process.
@@ -148,6 +163,20 @@ mod tests {
     use std::fs;
 
     use super::*;
+
+    #[test]
+    fn a_usage_text_does_not_hide_the_error() {
+        let reason = |text: &str| reason_for_exit(&select_tail(text.lines(), 20)).unwrap();
+        let go = format!(
+            "starting\nno such flag: -data\nUsage of kv:\n{}",
+            "  -dir\n\tthe directory\n".repeat(50)
+        );
+        assert_eq!(reason(&go), "no such flag: -data");
+        assert_eq!(
+            reason("starting\nusage: kv [-h]\nkv: error: bad -x"),
+            "kv: error: bad -x"
+        );
+    }
 
     #[test]
     fn colors_are_removed() {
