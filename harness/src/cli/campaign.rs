@@ -1,4 +1,4 @@
-//! `campaign`: plan, run, status and merge, and `nightly`, which does all four.
+//! `campaign`: plan, run, status and merge, `nightly`, which does all four, and close.
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 
 use super::campaign_report::{KnownIssuesFile, Reporting};
 use crate::campaign::expiry::expire;
-use crate::campaign::file::CampaignFile;
+use crate::campaign::file::{CampaignFile, names_system};
 use crate::campaign::findings::FailOn;
 use crate::campaign::folder::CampaignFolder;
 use crate::campaign::known_issues::KnownIssues;
@@ -38,9 +38,10 @@ pub(super) enum CampaignCommand {
     Status(StatusArgs),
     /// Merge campaign directories into a SQLite database and render its report
     Merge(MergeArgs),
+    /// Close a bug, or mark it as a duplicate of another
+    Close(CloseArgs),
 }
 
-/// Plans, runs, shows or merges.
 pub(super) fn campaign(command: &CampaignCommand) -> Result<Exit> {
     match command {
         CampaignCommand::Nightly(args) => nightly(args),
@@ -48,13 +49,14 @@ pub(super) fn campaign(command: &CampaignCommand) -> Result<Exit> {
         CampaignCommand::Run(args) => run(args),
         CampaignCommand::Status(args) => status(args),
         CampaignCommand::Merge(args) => merge(args),
+        CampaignCommand::Close(args) => close(args),
     }
 }
 
 /// The arguments of `campaign nightly`.
 #[derive(Args, Debug)]
 pub(super) struct NightlyArgs {
-    /// Campaign file, such as campaigns/nightly.toml
+    /// Campaign file, or a system, system file or compose file, for which the campaign plans itself
     file: PathBuf,
     /// Directory for the campaign's runs, database and report [default: nights/NAME]
     #[arg(long, short, value_name = "DIR")]
@@ -80,7 +82,7 @@ fn nightly(args: &NightlyArgs) -> Result<Exit> {
             .clone()
             .unwrap_or_else(|| Path::new("nights").join(name))
     };
-    let file = CampaignFile::read(&args.file);
+    let file = CampaignFile::open(&args.file, args.execution.budget);
     let name = file
         .as_ref()
         .map(|file| file.name.clone())
@@ -108,6 +110,7 @@ fn nightly(args: &NightlyArgs) -> Result<Exit> {
 fn mark_unfinished(args: &NightlyArgs, directory: &Nightly, why: &str) {
     let mut dashboards = Dashboards::default();
     dashboards.known_issues = args.reporting.known_issues.read().unwrap_or_default();
+    dashboards.fail_on = args.reporting.fail_on;
     let database = directory.database();
     if Nights::mark_unfinished(&database, why)
         .and_then(|()| dashboards.write(&database))
@@ -122,6 +125,7 @@ fn mark_unfinished(args: &NightlyArgs, directory: &Nightly, why: &str) {
 fn execute_nightly(args: &NightlyArgs, file: &CampaignFile, directory: &Nightly) -> Result<Exit> {
     let mut dashboards = Dashboards::default();
     dashboards.known_issues = args.reporting.known_issues.read()?;
+    dashboards.fail_on = args.reporting.fail_on;
     let (tonight, plan) = directory.for_build(file, args.execution.build.as_deref(), args.new)?;
     let label = &plan.header.night;
     if nightly::is_merged(&tonight) && !args.execution.retry_harness_errors {
@@ -180,7 +184,7 @@ fn execute_nightly(args: &NightlyArgs, file: &CampaignFile, directory: &Nightly)
 /// The arguments of `campaign plan`.
 #[derive(Args, Debug)]
 pub(super) struct PlanArgs {
-    /// Campaign file, such as campaigns/nightly.toml
+    /// Campaign file, or a system, system file or compose file, for which the campaign plans itself
     file: PathBuf,
     /// Campaign directory to write the plan to; created if missing
     #[arg(long, short, value_name = "DIR")]
@@ -195,6 +199,12 @@ pub(super) struct PlanArgs {
     /// Draw the first seed at random, so that every night tests other schedules
     #[arg(long, conflicts_with = "first_seed")]
     fresh_seeds: bool,
+    /// Time for each shard of a campaign that plans itself [default: 30m]
+    #[arg(long, value_name = "TIME")]
+    budget: Option<Span>,
+    /// Number of machines. Each gets its own copy of the hunts that have no budget
+    #[arg(long, value_name = "N", default_value_t = NonZeroUsize::MIN)]
+    shards: NonZeroUsize,
     /// Campaign database whose bugs the run replays; created if missing
     #[arg(long, value_name = "FILE")]
     database: Option<PathBuf>,
@@ -204,12 +214,17 @@ pub(super) struct PlanArgs {
 }
 
 fn plan(args: &PlanArgs) -> Result<Exit> {
-    let file = CampaignFile::read(&args.file)?.with_speed(args.speed);
+    let file = CampaignFile::open(&args.file, args.budget)?.with_speed(args.speed);
     let night = args.night.clone().unwrap_or_else(|| Utc::now().date());
     let first_seed = args
         .first_seed
         .or_else(|| args.fresh_seeds.then(crate::config::draw_seed));
-    let plan = Plan::make(&file, &night, first_seed)?;
+    if args.budget.is_some() && !names_system(&args.file) {
+        return Err(Failure::Usage(
+            "--budget applies only to a system; set `budget` in the campaign file".to_owned(),
+        ));
+    }
+    let plan = Plan::make(&file, &night, first_seed)?.for_shards(args.shards.get())?;
     let folder = create_night(&args.output, &file, &plan, args.database.as_deref())?;
     output::print(&format!(
         "{}\n{} of {}, campaign run {night}; plan {}\n",
@@ -239,7 +254,7 @@ struct Execution {
     /// Number of runs to execute in parallel. Overloading the machine distorts the results
     #[arg(long, value_name = "N", default_value_t = NonZeroUsize::MIN)]
     jobs: NonZeroUsize,
-    /// Total time for all runs; overrides the plan's budget
+    /// Total time for all runs; overrides the plan's budget [default for a system: 30m]
     #[arg(long, value_name = "TIME")]
     budget: Option<Span>,
     /// Runs to keep in full: failures, all, or the failures and the newest N passing runs. The others are compacted
@@ -358,13 +373,16 @@ pub(super) struct MergeArgs {
     output: PathBuf,
     #[command(flatten)]
     known_issues: KnownIssuesFile,
+    /// The gate whose result the dashboard shows
+    #[arg(long, value_name = "WHAT", value_enum, default_value_t)]
+    fail_on: FailOn,
     #[command(flatten)]
     expiry: Expiry,
 }
 
 fn merge(args: &MergeArgs) -> Result<Exit> {
     let mut dashboards = Dashboards::default();
-    dashboards.known_issues = args.known_issues.read()?;
+    (dashboards.known_issues, dashboards.fail_on) = (args.known_issues.read()?, args.fail_on);
     // `nights/*` names what searches have learned as well.
     let several = args.dirs.len() > 1;
     let dirs = args
@@ -382,5 +400,31 @@ fn merge(args: &MergeArgs) -> Result<Exit> {
     for page in dashboards.write(&args.output)? {
         output::print(&format!("{}\n", page.display()));
     }
+    Ok(Exit::Pass)
+}
+
+/// The arguments of `campaign close`.
+#[derive(Args, Debug)]
+pub(super) struct CloseArgs {
+    /// Campaign database, or the directory of `campaign nightly` that contains it
+    database: PathBuf,
+    /// ID of the bug
+    id: String,
+    /// Make it a part of this bug, instead of closing it
+    #[arg(long, value_name = "ID")]
+    duplicate_of: Option<String>,
+    /// Campaign of the bug, if the database has several
+    #[arg(long, value_name = "NAME")]
+    campaign: Option<String>,
+}
+
+fn close(args: &CloseArgs) -> Result<Exit> {
+    let database = match args.database.is_dir() {
+        true => args.database.join("nights.sqlite"),
+        false => args.database.clone(),
+    };
+    let (campaign, original) = (args.campaign.as_deref(), args.duplicate_of.as_deref());
+    let sentence = crate::campaign::close(&database, campaign, &args.id, original)?;
+    output::print(&output::paragraph(&sentence, 0, output::width()));
     Ok(Exit::Pass)
 }

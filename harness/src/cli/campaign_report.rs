@@ -84,13 +84,10 @@ impl Reporting {
         } else {
             output::print(&report.text(output::width()));
         }
-        let strict = crate::run::exit(report.verdict());
-        if exit != strict {
-            // Otherwise a failing verdict and an exit code of 0 would contradict each other.
-            let (code, strict) = (exit.code(), strict.code());
-            output::note(&format!(
-                "exit code {code} by the gate; that of the verdict alone is {strict}"
-            ));
+        let sentence = output::paragraph(&report.gate_sentence(self.fail_on), 0, output::width());
+        match self.outputs.json {
+            true => output::note(sentence.trim_end()),
+            false => output::print(&format!("\n{sentence}")),
         }
         Ok(exit)
     }

@@ -24,7 +24,7 @@ use crate::report::redraw::read_results;
 use crate::rerun;
 use crate::run;
 use crate::schedule_file;
-use crate::shrink::has_same_error;
+use crate::shrink::{has_same_error, is_reproduced};
 use crate::store::RunFolder;
 use crate::test_file::Test;
 
@@ -57,7 +57,7 @@ const ATTEMPTS: &str = "repro.jsonl";
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Attempt {
     pub(crate) verdict: RunVerdict,
-    /// Whether it violated a claim that the original run violated, or had its error if that run violated none.
+    /// Whether it showed a bug of the original run.
     pub(crate) same_claim: bool,
 }
 
@@ -65,10 +65,7 @@ impl Attempt {
     fn of(original: &RunResults, results: &RunResults) -> Self {
         Self {
             verdict: results.verdict,
-            same_claim: match original.verdict {
-                RunVerdict::Violation => breaks_the_same(original, results),
-                _ => has_same_error(original, results).unwrap_or_else(|| breaks_the_same(original, results)),
-            },
+            same_claim: is_reproduced(original, results),
         }
     }
 
@@ -105,6 +102,8 @@ struct Found {
     violations: u32,
     /// Runs that broke a claim that the stored run broke as well.
     same_claim: u32,
+    /// Runs that showed a bug of the stored run.
+    same_bug: u32,
     /// Runs without a verdict.
     without_verdict: u32,
     /// Those of them that ended with the stored run's error of the system, such as a crash.
@@ -132,6 +131,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
         times: options.times,
         violations: 0,
         same_claim: 0,
+        same_bug: 0,
         without_verdict: 0,
         same_error: 0,
     };
@@ -159,6 +159,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
             RunVerdict::Unknown | RunVerdict::HarnessError => found.without_verdict += 1,
         }
         found.same_claim += u32::from(breaks_the_same(&was, &results));
+        found.same_bug += u32::from(is_reproduced(&was, &results));
         if let Err(error) = Attempt::of(&was, &results).append_to(&folder) {
             output::note_once(&format!(
                 "note: `report --bug` cannot count these runs: {ATTEMPTS}: {error}"
@@ -207,10 +208,10 @@ fn text(found: &Found) -> String {
         runs => format!("; {} without a verdict", output::plural(runs.into(), "run")),
     };
     format!(
-        "{} of {} reproduced a violation, {} of the same claim{unknown}\n{}\n",
+        "{} of {} reproduced a violation, {} with the same bug{unknown}\n{}\n",
         found.violations,
         output::plural(found.times.into(), "run"),
-        found.same_claim,
+        found.same_bug,
         found.command
     )
 }

@@ -128,7 +128,18 @@ fn released_flags_exist_and_stored_files_open() {
 fn the_full_size_samples_of_every_release_open() {
     let directory =
         std::env::var_os("SPLITBRAIN_RELEASED").map_or(repository("../shared/released"), PathBuf::from);
-    unpack(&directory).iter().for_each(assert_store_opens);
+    let releases = unpack(&directory);
+    releases.iter().for_each(assert_store_opens);
+    // Release 4c60f84 gave one panic two IDs. Either one acknowledges it.
+    let release = releases.iter().find(|it| it.path("tracked").exists()).unwrap();
+    for id in ["8920e0ef", "3a14eb84"] {
+        release.write("known.toml", &format!("[[issue]]\nid = '{id}'\nlink = 'T-1'"));
+        let status = release.expect(
+            "campaign status tracked/nights.sqlite --known-issues known.toml",
+            0,
+        );
+        assert_contains(&status, &["only 1 known issue"]);
+    }
     assert_flags_exist(&fs::read_to_string(directory.join("flags.txt")).unwrap());
 }
 

@@ -5,7 +5,6 @@ usage: commits.py ADDRESS COMMIT_FILE
 
 import json
 import math
-import signal
 import socketserver
 import sys
 import threading
@@ -57,8 +56,6 @@ class Handler(socketserver.StreamRequestHandler):
             self.wfile.write(json.dumps({"src": "n1", "dest": message["src"], "body": body}).encode() + b"\n")
 
 
-if "resume" in BUGS:
-    signal.signal(signal.SIGCONT, lambda *_: values.clear())
 host, port = sys.argv[1].split(":")
 socketserver.ThreadingTCPServer.allow_reuse_address = True
 socketserver.ThreadingTCPServer((host, int(port)), Handler).serve_forever()

@@ -1,7 +1,7 @@
 //! The top of a campaign's page: the tested builds and the state of the bugs.
 
 use super::results::Campaign;
-use crate::results::SystemError;
+use crate::results::{RunVerdict, SystemError};
 
 /// Everything that the page of a campaign shows.
 #[derive(Clone, Debug, PartialEq)]
@@ -13,6 +13,10 @@ pub struct Dashboard {
     pub builds: Vec<String>,
     /// The open bugs and those that the latest nightly run found fixed, the most important first.
     pub bugs: Vec<Bug>,
+    /// The open bugs that the latest build has not shown.
+    pub unseen: Vec<Bug>,
+    /// The result of the gate, with which the page begins.
+    pub gate: Option<Gate>,
     /// The bugs that were fixed earlier.
     pub fixed: Vec<Bug>,
     /// What the system did, if that caused the verdict of an error.
@@ -21,13 +25,25 @@ pub struct Dashboard {
     pub limits: Vec<String>,
 }
 
+/// Whether a nightly run passes, and why.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Gate {
+    /// The worst result that the gate selects.
+    pub verdict: RunVerdict,
+    /// The outcome and its reason.
+    pub sentence: String,
+    /// The campaign and its nightly run.
+    pub title: String,
+}
+
 /// A bug on the page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Bug {
     /// Its ID.
     pub id: String,
-    /// `new`, `regressed`, `open`, `fixed`, `quiet`, or `found` if no other night is known.
+    /// `new`, `regressed`, `open`, `not seen`, `fixed`, `closed`, `quiet`, or `found` if no other night is known.
     pub state: &'static str,
     /// Its system, faults and symptom.
     pub headline: String,
@@ -47,6 +63,8 @@ impl From<Campaign> for Dashboard {
             campaign,
             builds: Vec::new(),
             bugs: Vec::new(),
+            unseen: Vec::new(),
+            gate: None,
             fixed: Vec::new(),
             system_error: None,
             limits: Vec::new(),
@@ -58,7 +76,7 @@ impl Bug {
     pub(super) fn class(&self) -> &'static str {
         match self.state {
             "new" | "regressed" => self.state,
-            "fixed" | "quiet" => "quiet",
+            "fixed" | "closed" | "quiet" | "not seen" => "quiet",
             _ => "ongoing",
         }
     }

@@ -7,7 +7,7 @@ mod nights;
 mod page;
 mod results;
 
-pub use dashboard::{Bug, Dashboard};
+pub use dashboard::{Bug, Dashboard, Gate};
 pub use page::NIGHTS_MAX;
 pub use results::{Campaign, Failure, FailureState, Kept, Night, Shape, State, Unit};
 

@@ -41,12 +41,10 @@ impl Dashboard {
             scripts: &assets::CAMPAIGN_SCRIPTS,
             campaign,
             dashboard: self,
-            verdict: self
-                .system_error
-                .map_or_else(|| verdict_badge(campaign.verdict), error_badge),
+            verdict: self.badge(),
             night: campaign.nights.last().map_or("", |night| night.name.as_str()),
             earlier,
-            facts: facts(campaign, nights.last()),
+            facts: facts(self, campaign, nights.last()),
             rows: matrix.tonight(),
             matrix: &matrix,
             verdicts: verdicts(campaign),
@@ -59,7 +57,10 @@ impl Dashboard {
                 .map(FailureRow::new)
                 .collect(),
             clean_failed: has_violation(campaign, false),
-            violated: has_violation(campaign, false) || has_violation(campaign, true),
+            violated: match self.gate {
+                Some(_) => !campaign.failures.is_empty(),
+                None => has_violation(campaign, false) || has_violation(campaign, true),
+            },
             failures_left: campaign.failures.len().saturating_sub(FAILURES_MAX),
             plots: plots::campaign_plots(&nights)
                 .into_iter()
@@ -71,6 +72,22 @@ impl Dashboard {
             data: json_for_script(&data),
         };
         page.render().expect("rendering into a String cannot fail")
+    }
+
+    fn badge(&self) -> Badge {
+        let Some(gate) = &self.gate else {
+            return self
+                .system_error
+                .map_or_else(|| verdict_badge(self.campaign.verdict), error_badge);
+        };
+        Badge {
+            text: if gate.verdict == RunVerdict::Pass {
+                "Gate passed"
+            } else {
+                "Gate failed"
+            },
+            ..verdict_badge(gate.verdict)
+        }
     }
 }
 
@@ -138,7 +155,7 @@ fn verdicts(campaign: &Campaign) -> Vec<NightVerdict<'_>> {
         .collect()
 }
 
-fn facts(campaign: &Campaign, tonight: Option<&NightFigures>) -> Vec<Fact> {
+fn facts(dashboard: &Dashboard, campaign: &Campaign, tonight: Option<&NightFigures>) -> Vec<Fact> {
     let fact = |name, value, more| Fact { name, value, more };
     let Some(tonight) = tonight else {
         return Vec::new();
@@ -171,11 +188,18 @@ fn facts(campaign: &Campaign, tonight: Option<&NightFigures>) -> Vec<Fact> {
                 count(tonight.clean.of(State::HarnessError))
             ),
         ),
-        fact(
-            "Violations",
-            count(tonight.clean.of(State::Violation)),
-            "in planned runs; mutants and replays are excluded".into(),
-        ),
+        match dashboard.gate {
+            Some(_) => fact(
+                "Bugs on this build",
+                count(dashboard.bugs.iter().filter(|it| it.class() != "quiet").count() as u64),
+                format!("{} more not seen on it", count(dashboard.unseen.len() as u64)),
+            ),
+            None => fact(
+                "Violations",
+                count(tonight.clean.of(State::Violation)),
+                "in planned runs; mutants and replays are excluded".into(),
+            ),
+        },
     ];
     if tonight.planted.total() > 0 {
         let finished = format!(

@@ -1,17 +1,15 @@
 //! Decides whether a run shows the bug that is being bisected.
 
-use std::collections::BTreeSet;
-
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunResults;
 
 use crate::bugs::{Faults, Identity, Occurrence, Replay, Symptom};
 
-/// The symptom of the stored run, and the faults after which it has occurred.
+/// The bug of the stored run.
 pub(super) struct Bug {
     identity: Identity,
-    /// The suspects of each occurrence in the stored run and on `--bad`. Those of one run may be a coincidence.
-    suspects: BTreeSet<Faults>,
+    /// The faults that must take effect in a clean run.
+    suspects: Faults,
     /// The other lines of its forbidden pattern on `--good` and `--bad`. Any further one may be an earlier wording.
     unrelated_lines: Vec<Symptom>,
 }
@@ -19,28 +17,14 @@ pub(super) struct Bug {
 impl Bug {
     pub(super) fn new(found: &Occurrence) -> Self {
         Self {
-            // No commit is known to be the build of the stored run.
-            identity: Identity::new(found, &Build::default()).in_other_checkout(),
-            suspects: BTreeSet::from([found.suspects.clone()]),
+            identity: Identity::in_other_checkout(found),
+            suspects: found.suspects.clone(),
             unrelated_lines: Vec::new(),
         }
     }
 
     pub(super) fn title(&self) -> String {
         self.identity.title()
-    }
-
-    pub(super) fn has_symptom(&self, found: &Occurrence) -> bool {
-        self.identity.has_symptom(found, &Build::default())
-    }
-
-    /// Adds a run of `--bad`, on which every occurrence of the symptom counts.
-    pub(super) fn add_bad_run(&mut self, results: &RunResults) {
-        for found in Occurrence::all(results) {
-            if self.has_symptom(&found) {
-                self.suspects.insert(found.suspects);
-            }
-        }
     }
 
     /// Adds the lines that a run of `--good` or `--bad` has logged.
@@ -55,20 +39,15 @@ impl Bug {
         lines
     }
 
-    /// Whether an occurrence is this bug. One that has occurred before any fault can occur after all of them.
-    pub(super) fn explains(&self, found: &Occurrence) -> bool {
-        let is_cause = |faults: &Faults| {
-            faults.is_empty() || faults.is_subset(&found.preceding) && !faults.is_disjoint(&found.suspects)
-        };
-        self.has_symptom(found) && self.suspects.iter().any(is_cause)
+    pub(super) fn is(&self, found: &Occurrence) -> bool {
+        self.identity.is(found, &Build::default())
     }
 
     /// What a run says about the bug.
     pub(super) fn replayed(&self, results: &RunResults) -> Replay {
-        match Occurrence::all(results).iter().any(|it| self.explains(it)) {
-            true => Replay::Failed,
-            false if !self.unknown_lines(results).is_empty() => Replay::Inconclusive,
-            false => self.identity.replayed(results, &Build::default()),
+        match self.identity.replayed(results, &self.suspects, &Build::default()) {
+            Replay::Clean if !self.unknown_lines(results).is_empty() => Replay::Inconclusive,
+            outcome => outcome,
         }
     }
 }
@@ -99,18 +78,13 @@ mod tests {
     }
 
     #[test]
-    fn the_runs_of_the_bad_commit_extend_the_faults_of_the_bug() {
-        let fails = |bug: &Bug| [5, 15, 35].map(|at| bug.replayed(&run("a", at)) == Replay::Failed);
-        let mut bug = Bug::new(&Occurrence::all(&run("a", 15))[0]);
-        bug.add_bad_run(&run("b", 35));
-        assert_eq!(fails(&bug), [false, true, false]);
-        assert_eq!(bug.replayed(&run("a", 35)), Replay::Inconclusive);
-        bug.add_bad_run(&run("a", 35));
-        assert_eq!(fails(&bug), [false, true, true]);
-
-        let without_faults = Bug::new(&Occurrence::all(&run("a", 5))[0]);
-        assert_eq!(fails(&without_faults), [true; 3]);
-        assert_eq!(without_faults.replayed(&run("b", 5)), Replay::Inconclusive);
+    fn the_symptom_counts_after_any_fault_and_another_crash_may_hide_it() {
+        let bug = Bug::new(&Occurrence::all(&run("a", 15))[0]);
+        assert_eq!(
+            [5, 15, 35].map(|at| bug.replayed(&run("a", at))),
+            [Replay::Failed; 3]
+        );
+        assert_eq!(bug.replayed(&run("b", 15)), Replay::Inconclusive);
     }
 
     #[test]

@@ -221,12 +221,6 @@ impl Report {
                 Exit::Usage,
                 "Correct --build, or give another commit.",
             ),
-            State::NotStarted | State::Inconclusive if others.iter().any(|it| it.has_same_symptom) => (
-                Outcome::Untestable,
-                Exit::Unknown,
-                "It shows the same symptom after other faults. Run `shrink` to remove the faults that the bug does not need, \
-                 and bisect the result, or give another commit.",
-            ),
             State::NotStarted | State::Inconclusive if !others.is_empty() => (
                 Outcome::Untestable,
                 Exit::Unknown,
@@ -285,11 +279,7 @@ impl Report {
         }
         for other in &self.other_bugs {
             let commits: Vec<&str> = other.commits.iter().map(|id| short(id)).collect();
-            let label = match other.has_same_symptom {
-                true => "the same symptom after other faults",
-                false => "another bug",
-            };
-            let sentence = format!("✗ {label}, on {}: {}", commits.join(", "), other.bug);
+            let sentence = format!("✗ another bug, on {}: {}", commits.join(", "), other.bug);
             text += &(paragraph(&sentence, 0, width) + &location(&other.run));
         }
         let mut doubts = self.assessment.clone();
@@ -321,7 +311,6 @@ mod tests {
         let warns = |commits: &[&String]| {
             let other = OtherBug {
                 symptom: line("bad page"),
-                has_same_symptom: false,
                 bug: String::new(),
                 commits: commits.iter().copied().cloned().collect(),
                 run: PathBuf::new(),

@@ -46,9 +46,6 @@ impl From<Failure> for Stop {
 pub(super) struct OtherBug {
     #[serde(skip)]
     pub(super) symptom: Symptom,
-    /// Whether it differs from the bug in question only by its faults.
-    #[serde(skip)]
-    pub(super) has_same_symptom: bool,
     pub(super) bug: String,
     pub(super) commits: Vec<String>,
     /// The first run that showed it.
@@ -177,18 +174,17 @@ impl Tester<'_> {
         merged.add(&run.results, &run.directory);
         let others = Occurrence::all(&run.results)
             .into_iter()
-            .filter(|it| !self.bug.explains(it));
+            .filter(|it| !self.bug.is(it));
         for found in others {
-            let has_same_symptom = self.bug.has_symptom(&found);
-            match other_bugs.iter_mut().find(|known| {
-                known.symptom.matches(&found.symptom) && known.has_same_symptom == has_same_symptom
-            }) {
+            match other_bugs
+                .iter_mut()
+                .find(|known| known.symptom.matches(&found.symptom))
+            {
                 Some(known) if known.commits.iter().any(|id| id == commit) => {}
                 Some(known) => known.commits.push(commit.to_owned()),
                 None => other_bugs.push(OtherBug {
                     bug: found.title(),
                     symptom: found.symptom,
-                    has_same_symptom,
                     commits: vec![commit.to_owned()],
                     run: run.directory.clone(),
                 }),
@@ -244,9 +240,6 @@ impl Project for Tester<'_> {
         let finished = self.executor.run(self.run_command(&commit.id)?)?;
         let attempt = match finished.stored() {
             Some(run) => {
-                if commit.id == self.bad {
-                    self.bug.add_bad_run(&run.results);
-                }
                 if commit.id == self.good || commit.id == self.bad {
                     self.bug.add_unrelated_lines(&run.results);
                 }

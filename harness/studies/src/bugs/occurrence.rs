@@ -51,9 +51,12 @@ pub(crate) struct Occurrence {
     /// The source line of a crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) location: Option<String>,
-    /// For reads that miss writes, those of the other read modes that did so in this run after the same fault.
+    /// Unused. It keeps the hashes of the events of release 4c60f84.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) companions: Vec<Symptom>,
+    /// Whether it is a crash before the load began.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_failed_start: bool,
 }
 
 impl Occurrence {
@@ -66,24 +69,21 @@ impl Occurrence {
             suspects,
             location: None,
             companions: Vec::new(),
+            is_failed_start: false,
         }
     }
 
     /// Those of a run.
     pub(crate) fn all(results: &RunResults) -> Vec<Self> {
         let symptoms = Symptom::with_findings(results).into_iter();
-        let mut all = Vec::from_iter(symptoms.map(|(symptom, finding)| Self::of(symptom, finding, results)));
-        let reads = Vec::from_iter(all.iter().filter(|it| it.symptom.reads().is_some()).cloned());
-        for one in all.iter_mut().filter(|it| it.symptom.reads().is_some()) {
-            let shares_cause =
-                |other: &&Self| other.suspects == one.suspects || !other.suspects.is_disjoint(&one.suspects);
-            let others = reads
-                .iter()
-                .filter(|it| it.symptom != one.symptom)
-                .filter(shares_cause);
-            one.companions = others.map(|it| it.symptom.clone()).collect();
-        }
-        all
+        symptoms
+            .map(|(symptom, finding)| Self::of(symptom, finding, results))
+            .collect()
+    }
+
+    /// That of one finding of a run.
+    pub(crate) fn of_finding(finding: &Finding, results: &RunResults) -> Self {
+        Self::of(Symptom::of(finding, results), finding, results)
     }
 
     fn of(symptom: Symptom, finding: &Finding, results: &RunResults) -> Self {
@@ -114,6 +114,9 @@ impl Occurrence {
         let preceding = preceding.iter().map(|it| it.kind.clone()).collect();
         Self {
             location: finding.location.clone(),
+            is_failed_start: finding.kind == FindingKind::Crash
+                && results.ops.total == 0
+                && results.faults.is_empty(),
             ..Self::new(symptom, &finding.summary, preceding, suspects)
         }
     }

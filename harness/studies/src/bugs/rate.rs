@@ -20,6 +20,19 @@ impl FailureRate {
             .product()
     }
 
+    /// The same with the run that found the bug, which is evidence about its test too.
+    pub(crate) fn with_first_failure(self) -> Self {
+        Self {
+            failed: self.failed + 1,
+            runs: self.runs + 1,
+        }
+    }
+
+    /// The probability that the next run fails.
+    pub(crate) fn expected(self) -> f64 {
+        1.0 - self.chance_of_another_clean(0)
+    }
+
     /// The number of clean runs after which that probability is at most `risk`, which must be positive.
     pub(crate) fn clean_runs_needed(self, risk: f64) -> u32 {
         let (mut clean, mut chance) = (0, 1.0);

@@ -5,10 +5,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_reports::assessment::{Finding, FindingKind, Gap, MissedWrites};
-use splitbrain_reports::results::{ClaimVerdict, JOINT, RunResults, RunVerdict, SystemError};
+use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
-use super::Faults;
-use crate::blame::{is_of_cluster, is_of_updates};
+use super::{Checks, Faults};
+use crate::blame::is_of_updates;
 use crate::verdict::evidence::FAULTS_REACHED_SYSTEM;
 
 /// What a bug does.
@@ -117,11 +117,6 @@ impl Symptom {
         }
     }
 
-    /// Like [`Self::matches`], but missed writes do not match lost updates.
-    pub(super) fn is_same_variant(&self, other: &Self) -> bool {
-        self == other || self.reads().is_some() && self.reads() == other.reads()
-    }
-
     /// Its text, with the source line of a crash.
     pub(super) fn at(&self, location: Option<&str>) -> String {
         location.map_or_else(|| self.to_string(), |it| format!("{self} (at {it})"))
@@ -131,24 +126,40 @@ impl Symptom {
     pub(crate) fn matches(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::MissedWrites { .. }, Self::Updates) | (Self::Updates, Self::MissedWrites { .. }) => true,
-            _ if self.is_same_variant(other) => true,
+            _ if self.reads().is_some() => self.reads() == other.reads(),
+            // A wrapper or a signal handler can change the exit status.
+            _ if self.crash_message().is_some() => self.crash_message() == other.crash_message(),
+            // The error of lost service depends on which request failed last.
+            _ if self.is(FindingKind::Liveness) => self.without_message() == other.without_message(),
             // Earlier releases recorded no messages.
             _ => self == other || *self == other.without_message() || self.without_message() == *other,
         }
     }
 
-    /// Whether both are anomalies of one claim, of which a run reports only the first.
-    pub(super) fn violates_same_claim(&self, other: &Self) -> bool {
-        let claim = |symptom: &Self| match symptom {
-            Self::Other {
-                kind: FindingKind::Violation,
-                subject,
-                rule,
-                ..
-            } => Some((subject.clone(), rule.clone())),
+    fn is(&self, wanted: FindingKind) -> bool {
+        match self {
+            Self::Other { kind, .. } => *kind == wanted,
+            _ => wanted == FindingKind::Violation,
+        }
+    }
+
+    /// Whether it is a violation of consistency.
+    pub(crate) fn is_violation(&self) -> bool {
+        self.is(FindingKind::Violation)
+    }
+
+    /// Whether it names its cause, so that different bugs do not share it.
+    pub(crate) fn is_specific(&self) -> bool {
+        self.is(FindingKind::Assertion) || self.crash_message().is_some()
+    }
+
+    fn crash_message(&self) -> Option<&str> {
+        match self {
+            Self::Other { anomaly, .. } if self.is(FindingKind::Crash) => {
+                Some(anomaly.as_ref()?.split_once(": ")?.1)
+            }
             _ => None,
-        };
-        claim(self).is_some() && claim(self) == claim(other)
+        }
     }
 
     fn without_message(&self) -> Self {
@@ -170,20 +181,11 @@ impl Symptom {
         }
     }
 
-    /// Whether it is a failed assertion or test command, or a forbidden line.
-    pub(crate) fn is_assertion(&self) -> bool {
-        matches!(
-            self,
-            Self::Other {
-                kind: FindingKind::Assertion,
-                ..
-            }
-        )
-    }
-
     /// Whether both are different lines that match one forbidden pattern.
     pub(crate) fn is_other_line(&self, other: &Self) -> bool {
-        self.is_assertion() && !self.matches(other) && self.without_message() == other.without_message()
+        self.is(FindingKind::Assertion)
+            && !self.matches(other)
+            && self.without_message() == other.without_message()
     }
 
     /// Whether it matches symptoms that do not match each other.
@@ -221,55 +223,24 @@ impl Symptom {
         }
     }
 
-    /// What these results say about the bug. Only the types of fault that it `needs` must have had an effect.
-    pub(super) fn replayed(&self, results: &RunResults, needs: &Faults) -> Replay {
-        if Self::all(results).iter().any(|found| self.matches(found)) {
-            return Replay::Failed;
-        }
+    /// Whether a run without this symptom was a complete test for it. Of its faults, only those that `provoke` the bug must have
+    /// had an effect.
+    pub(super) fn is_absent_from(&self, results: &RunResults, provoke: &Faults) -> bool {
         let assessment = &results.assessment;
-        let took_effect = |kind: &String| {
-            // The bug may need one variant of the type.
-            let mut faults = results.faults.iter().filter(|it| it.kind == *kind).peekable();
-            faults.peek().is_some() && faults.all(|it| it.took_effect())
-        };
-        let is_incidental = |gap: &Gap| gap.name == FAULTS_REACHED_SYSTEM && needs.iter().all(took_effect);
-        let is_complete =
-            assessment.gaps.iter().all(is_incidental) && assessment.errors.is_empty() && !results.interrupted;
-        let is_hidden = assessment.findings.iter().any(|it| self.may_be_hidden_by(it));
-        match results.verdict {
-            _ if !self.was_checked(results) => Replay::Inconclusive,
-            RunVerdict::Pass => Replay::Clean,
-            RunVerdict::Violation | RunVerdict::Unknown if is_complete && !is_hidden => Replay::Clean,
-            _ => Replay::Inconclusive,
-        }
-    }
-
-    /// Whether the run still has the claim or the assertion that the bug violates.
-    fn was_checked(&self, results: &RunResults) -> bool {
-        let valid = || {
-            results
-                .claims
-                .iter()
-                .filter(|it| it.verdict == ClaimVerdict::Valid)
-        };
-        let holds = |subject: &str, rule: &String| {
-            subject
-                .split(JOINT)
-                .all(|mode| valid().any(|it| it.read_mode == mode && it.claim == *rule))
-        };
-
-        match self {
-            Self::Updates => valid().next().is_some(),
-            Self::StaleReads { subject, rule } | Self::MissedWrites { subject, rule } => holds(subject, rule),
-            Self::Other {
-                kind, subject, rule, ..
-            } => match kind {
-                // The claims of the cluster are listed only when they are violated.
-                FindingKind::Violation => is_of_cluster(subject) || holds(subject, rule),
-                FindingKind::Assertion => results.assertions.iter().any(|it| it.title() == *subject),
-                _ => true,
-            },
-        }
+        let relevant = Vec::from_iter(results.faults.iter().filter(|it| provoke.contains(&it.kind)));
+        let had_effect =
+            provoke.is_empty() == relevant.is_empty() && relevant.iter().all(|it| it.took_effect());
+        let is_incidental = |gap: &Gap| gap.name == FAULTS_REACHED_SYSTEM && had_effect;
+        let is_complete = assessment.gaps.iter().all(is_incidental)
+            && assessment.errors.is_empty()
+            && !results.interrupted
+            && !assessment.findings.iter().any(|it| self.may_be_hidden_by(it));
+        Checks::of(results).cover(self)
+            && match results.verdict {
+                RunVerdict::Pass => true,
+                RunVerdict::Violation | RunVerdict::Unknown => is_complete,
+                RunVerdict::HarnessError => false,
+            }
     }
 
     /// A run reports one violation of each claim, and a node that has stopped shows no further bugs.
@@ -328,13 +299,19 @@ impl fmt::Display for Symptom {
 #[cfg(test)]
 mod tests {
     use splitbrain_reports::assertions::Assertion;
-    use splitbrain_reports::results::FaultRecord;
+    use splitbrain_reports::results::{ClaimVerdict, FaultRecord};
 
     use super::*;
+    use crate::bugs::{Identity, Occurrence, single_build};
     use crate::samples;
 
     fn replayed(symptom: &Symptom, results: &RunResults) -> Replay {
-        symptom.replayed(results, &Faults::new())
+        replayed_with(symptom, results, &Faults::new())
+    }
+
+    fn replayed_with(symptom: &Symptom, results: &RunResults, faults: &Faults) -> Replay {
+        let found = Occurrence::new(symptom.clone(), "", Faults::new(), Faults::new());
+        Identity::new(&found, &single_build()).replayed(results, faults, &single_build())
     }
 
     fn stale(missed_writes: Option<MissedWrites>) -> Finding {
@@ -452,7 +429,7 @@ mod tests {
             .push(Gap::new(FAULTS_REACHED_SYSTEM, "", None));
         results.verdict = RunVerdict::Unknown;
         let symptom = Symptom::of_finding(&stale(None));
-        let replay = |needs: &str| symptom.replayed(&results, &Faults::from([needs.to_owned()]));
+        let replay = |needs: &str| replayed_with(&symptom, &results, &Faults::from([needs.to_owned()]));
         assert_eq!(replay("kill"), Replay::Clean);
         assert_eq!(replay("memory"), Replay::Inconclusive);
     }

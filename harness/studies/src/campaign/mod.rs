@@ -23,5 +23,5 @@ pub use self::execution::{nightly, run};
 pub use self::output::{dashboard as page, formats as outputs, report, summary as findings};
 pub use self::planning::{file, partition, plan, planned_file};
 pub use self::storage::{database as nights, directory as folder, expiry, record, results as night, setup};
-pub use self::tracking::{known_issues, signature, signature_history as sightings};
+pub use self::tracking::{close, known_issues, signature, signature_history as sightings};
 pub use crate::executor::status::roughly;

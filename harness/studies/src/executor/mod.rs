@@ -84,6 +84,11 @@ impl<T: Send + 'static> Executor<T> {
         self.begun.elapsed()
     }
 
+    /// Replaces the budget, which still counts from the start.
+    pub(crate) fn set_budget(&mut self, budget: Duration) {
+        self.budget = budget;
+    }
+
     /// The rest of the budget.
     pub(crate) fn left(&self) -> Duration {
         self.budget.saturating_sub(self.elapsed())

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::record::{Found, Record};
-use crate::bugs::Identity;
+use crate::bugs::{Faults, Identity};
 use crate::output::{paragraph, plural, wrap};
 
 /// The first run that failed in one way.
@@ -23,13 +23,13 @@ pub(super) struct Finding {
     /// The bugs that no earlier run had shown.
     #[serde(skip)]
     pub(super) bugs: Vec<Identity>,
-    /// Runs that show these bugs after other faults, and may therefore have another cause.
+    /// Runs that show these bugs after other faults.
     pub(super) other_runs: Vec<PathBuf>,
     /// How many further such runs were deleted, because enough were kept.
     pub(super) other_runs_deleted: u64,
-    /// What those runs showed.
+    /// The suspects of the kept runs.
     #[serde(skip)]
-    pub(super) variants: Vec<Identity>,
+    pub(super) suspects: Vec<Faults>,
 }
 
 impl Finding {
@@ -67,7 +67,7 @@ pub(super) fn text(record: &Record, findings: &[Finding], width: usize) -> Strin
         }
         if finding.other_runs_deleted > 0 {
             let note = format!(
-                "{} after other faults exceeded the limit of kept runs, and may have shown another bug; hunt again after a fix",
+                "{} after other faults exceeded the limit of kept runs",
                 plural(finding.other_runs_deleted, "more run")
             );
             text += &paragraph(&note, 2, width);

@@ -6,6 +6,7 @@ use splitbrain_reports::build::Build;
 use super::record::Record;
 use super::search::{Search, Stop};
 use super::{HuntOptions, effort, findings, observed, omitted, report, simulator, swarm};
+use crate::bugs::Checks;
 use crate::config::Speed;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -40,6 +41,8 @@ struct Saved<'a> {
     findings: &'a [findings::Finding],
     #[serde(skip_serializing_if = "swarm::Starts::is_empty")]
     swarm: &'a swarm::Starts,
+    /// What the runs without a finding checked, and how many did. A campaign counts them toward fixes.
+    clean_runs: Vec<(&'a Checks, &'a u32)>,
 }
 
 /// What the hunt has not tested, in sentences.
@@ -109,6 +112,7 @@ fn publish(
         omitted: search.omitted(),
         findings: &search.findings,
         swarm: &search.starts,
+        clean_runs: search.clean_runs.iter().collect(),
     };
     let text = serde_json::to_string_pretty(&saved).expect("a record is plain data") + "\n";
     let omissions = omissions(options, search, &saved.omitted);

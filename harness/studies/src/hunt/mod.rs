@@ -135,6 +135,12 @@ pub struct HuntOptions {
     /// Use the whole budget, and keep one run for each distinct finding. Implies --no-shrink and --no-simulator
     #[arg(long)]
     keep_going: bool,
+    /// For campaigns: a file with the bugs that need no investigation
+    #[arg(long, value_name = "FILE", hide = true)]
+    known_bugs: Option<PathBuf>,
+    /// For campaigns: the budget once there is a finding that is not in that file
+    #[arg(long, value_name = "TIME", hide = true)]
+    budget_after_finding: Option<Span>,
     /// Do not shrink the failing run
     #[arg(long = "no-shrink", visible_alias = "whole")]
     whole: bool,

@@ -146,7 +146,6 @@ pub(super) mod tests {
     use crate::shrink::player::{Play, Played};
     use crate::shrink::progress::Progress;
     use crate::shrink::record::End;
-    use crate::shrink::target::Target;
     use crate::shrink::target::tests::{breaking, drawn, target};
     use crate::shrink::trial::Bench;
     use crate::workload::Random;
@@ -194,7 +193,7 @@ pub(super) mod tests {
                 Box::new(fake),
                 Progress::start(),
                 String::new(),
-                Target::all(&original),
+                vec![bug.clone()],
             );
             let run = TempDir::new_in(&store).unwrap().keep().join("run");
             fs::create_dir(&run)
@@ -281,7 +280,7 @@ pub(super) mod tests {
             Box::new(fake),
             Progress::silent(),
             String::new(),
-            vec![target("log", "lost-write")],
+            vec![crate::shrink::bug::tests::bug(&target("log", "lost-write"))],
         )
     }
 
@@ -317,7 +316,7 @@ pub(super) mod tests {
             budget,
             interrupted_after,
         };
-        let lost = target("log", "lost-write");
+        let lost = crate::shrink::bug::tests::bug(&target("log", "lost-write"));
         let mut bench = Bench::new(
             Box::new(fake),
             Progress::silent(),
@@ -327,7 +326,7 @@ pub(super) mod tests {
         let measured = bench.measure(
             "whole",
             &whole,
-            &[Bug::Shown(vec![lost])],
+            &[lost],
             (crate::shrink::measure::Goal::Rate, false),
         );
         let measured = measured.ok().flatten()?;

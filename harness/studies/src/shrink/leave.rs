@@ -67,7 +67,7 @@ fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrun
         .results
         .assessment
         .confirmed()
-        .filter(|it| it.kind != FindingKind::Violation && !trials.bug.explains(it));
+        .filter(|it| it.kind != FindingKind::Violation && !trials.bug.explains(it, &stored.results));
     let others = others.map(|it| Other {
         target: Target::of_finding(it),
         times: 1,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::bug::{Bug, is_lost_service};
+use super::bug::{Bug, Scope, is_lost_service};
 use super::player::Stop;
 use super::record::Step;
 use super::rule::Tally;
@@ -63,7 +63,7 @@ impl Bench {
                 if !is_part
                     || failed
                         .iter()
-                        .any(|it| bugs.iter().any(|bug| bug.resembles(&it.results))) =>
+                        .any(|it| bugs.iter().any(|bug| bug.is_in(&it.results))) =>
             {
                 choose(bugs, &mut failed, of)
             }
@@ -113,7 +113,9 @@ impl Bench {
             let is_same = match self.run(setup, &arguments, Duration::ZERO, step) {
                 Ok(Shown::Broken(results, folder)) => {
                     // Which kind of violation it was is looked at when all have ended.
-                    let is_same = bugs.iter().any(|bug| bug.of_any_kind().is_in(&results));
+                    let is_same = bugs
+                        .iter()
+                        .any(|bug| bug.widened(Scope::Anomalies).is_in(&results));
                     if is_same {
                         failed.push(Best {
                             setup: setup.clone(),
@@ -151,8 +153,8 @@ fn choose(bugs: &[Bug], failed: &mut Vec<Best>, of: u32) -> Option<Measured> {
     let by_its_kind = bugs
         .iter()
         .rev()
-        .max_by_key(|bug| (times(bug), times(&bug.of_any_kind())))?;
-    let by_any = by_its_kind.of_any_kind();
+        .max_by_key(|bug| (times(bug), times(&bug.widened(Scope::Anomalies))))?;
+    let by_any = by_its_kind.widened(Scope::Anomalies);
     let varies = times(&by_any) > times(by_its_kind);
     let bug = if varies { by_any } else { by_its_kind.clone() };
     let tally = Tally {
@@ -178,6 +180,7 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::options::TestOptions;
+    use crate::shrink::bug::tests::bug;
     use crate::shrink::target::Target;
     use crate::shrink::target::tests::{breaking, target};
 
@@ -190,13 +193,9 @@ mod tests {
         }
     }
 
-    fn bug(target: &Target) -> Bug {
-        Bug::Shown(vec![target.clone()])
-    }
-
     #[test]
     fn the_failure_that_comes_again_most_often_is_looked_for() {
-        let (lost, stale) = (target("log", "lost-write"), target("lease", "stale-read"));
+        let (lost, stale) = (target("log", "phantom-value"), target("lease", "stale-read"));
         let known = [bug(&lost), bug(&stale)];
         let both = [lost.clone(), stale.clone()];
         let mut failed = vec![run(1, &both), run(2, std::slice::from_ref(&stale)), run(3, &[])];
@@ -216,9 +215,9 @@ mod tests {
     fn a_failure_that_comes_in_several_kinds_is_looked_for_by_any() {
         let (lost, phantom) = (target("log", "lost-write"), target("log", "phantom-read"));
         let known = [bug(&lost)];
-        let by_any = bug(&lost.of_any_kind());
+        let by_any = bug(&lost).widened(Scope::Anomalies);
         let runs = || {
-            [&lost, &phantom, &target("lease", "lost-write")]
+            [&lost, &phantom, &target("lease", "phantom-read")]
                 .map(|each| run(1, std::slice::from_ref(each)))
                 .to_vec()
         };

@@ -39,17 +39,17 @@ use std::time::Duration;
 
 use clap::Args;
 
-use self::bug::Bug;
-pub(crate) use self::bug::{has_same_error, is_lost_service};
+use self::bug::{Bug, Scope};
+pub(crate) use self::bug::{has_same_error, is_lost_service, is_reproduced};
 pub(crate) use self::episodes::{REST_MS, episode_spans};
 use self::leave::{Found, leave};
 use self::measure::Measured;
 use self::player::{Player, Stop};
 use self::progress::Progress;
 use self::record::End;
+use self::setup::Setup;
 use self::start::Whole;
 use self::stored::Stored;
-use self::target::Target;
 use self::trial::{Bench, Trials};
 use crate::bugs::choose_bug;
 use crate::config::Speed;
@@ -58,6 +58,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::{self, new_entry};
+use crate::test_file::Test;
 use crate::units::Span;
 use crate::utc::Utc;
 
@@ -120,6 +121,14 @@ impl ShrinkOptions {
         self.time_limit.unwrap_or(derived)
     }
 
+    fn scope(&self) -> Scope {
+        if self.any_anomaly {
+            Scope::Claims
+        } else {
+            Scope::Symptom
+        }
+    }
+
     /// Of a run, within so much time.
     pub(crate) fn within(run: PathBuf, time_limit: Span, speed: Speed) -> Self {
         Self {
@@ -170,14 +179,9 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
     let folder = new_entry(&store, &name, &Utc::now().compact(), stored.test.seed)?;
     let wait = stored.recovery_wait();
     let player = Player::new(&folder.join(TRIED), options.budget(&stored).0, wait)?;
-    let mut known = Target::all(&stored.results);
-    if options.any_anomaly {
-        known = known.iter().map(Target::of_any_kind).collect();
-    }
-    let mut bench = Bench::new(Box::new(player), Progress::start(), name, known);
-    if !options.any_anomaly {
-        bench.original = stored.results.assessment.confirmed().cloned().collect();
-    }
+    let findings = stored.results.assessment.confirmed();
+    let known = findings.map(|it| Bug::of_finding(it, &stored.results).widened(options.scope()));
+    let bench = Bench::new(Box::new(player), Progress::start(), name, known.collect());
     bench.progress.say(&format!("seed {}", stored.test.seed));
     if wait >= LONG_WAIT && stored.test.spec().is_some() {
         let note = format!(
@@ -188,6 +192,23 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
         bench.progress.say(&output::wrap(&note, output::width()));
     }
     look(options, &stored, &speeds, &folder, bench).inspect_err(|_| tidy(&folder))
+}
+
+/// The first smaller tests that shrinking this run would try. Their schedule files do not exist yet.
+pub(crate) fn first_trials(run: &Path) -> Result<Vec<Test>> {
+    let stored = Stored::open(run)?;
+    let parts = [diagnosis::candidates(&stored), episodes::candidates(&stored)].concat();
+    let test = |(_, setup): &(String, Setup)| {
+        let mut test = setup.test().clone();
+        test.schedule_file = Some(PathBuf::new());
+        test
+    };
+    Ok(parts.iter().map(test).collect())
+}
+
+/// How long the load of a test probably lasts, in real time.
+pub(crate) fn expected_load(test: &Test) -> Duration {
+    Setup::new(test, test.schedule.clone()).expected()
 }
 
 /// Measures, tries, and leaves what was found.
@@ -317,13 +338,13 @@ fn choose_speed(
     Ok(chosen)
 }
 
-/// The bugs that may be shrunk, the widest first.
+/// The bugs that may be shrunk.
 fn sought(options: &ShrinkOptions, stored: &Stored) -> Result<Vec<Bug>> {
     match &options.bug {
-        Some(wanted) => Ok(Bug::of(
+        Some(wanted) => Ok(vec![Bug::of(
             &choose_bug(&stored.results, Some(wanted))?,
             &stored.results,
-        )),
+        )]),
         None => Ok(Bug::all(&stored.results, stored.has_planted_bug())),
     }
 }
@@ -334,18 +355,8 @@ fn measure(
     stored: &Stored,
     bench: &mut Bench,
 ) -> std::result::Result<Option<Whole>, Stop> {
-    let mut bugs = sought(options, stored).map_err(Stop::Failed)?;
-    if options.any_anomaly {
-        bugs = bugs
-            .into_iter()
-            .map(|bug| bug.without_detail().of_any_kind())
-            .collect();
-    } else {
-        bugs = bugs
-            .into_iter()
-            .map(|bug| bug.keeping_loss(&stored.results))
-            .collect();
-    }
+    let bugs = sought(options, stored).map_err(Stop::Failed)?;
+    let bugs = Vec::from_iter(bugs.iter().map(|bug| bug.widened(options.scope())));
     start::choose(&start::candidates(stored, options.same_nodes), &bugs, bench)
 }
 
@@ -400,7 +411,6 @@ fn tidy(folder: &Path) {
 #[cfg(test)]
 mod tests {
     use super::rule::Tally;
-    use super::setup::Setup;
     use super::start::Origin;
     use super::trial::Best;
     use super::*;
@@ -414,7 +424,7 @@ mod tests {
         let store = tempfile::tempdir().unwrap();
         let whole = |speed: Speed, failed| Whole {
             measured: Measured {
-                bug: Bug::Planted,
+                bug: bug::tests::bug(&target::tests::target("log", "lost-write")),
                 varies: false,
                 tally: Tally { failed, of: 3 },
                 best: Best {

@@ -146,6 +146,7 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::options::TestOptions;
+    use crate::shrink::bug::tests::bug;
     use crate::shrink::confirm::tests::{HOURS, Rate, WHOLE, bench, bench_within};
     use crate::shrink::target::tests::target;
 
@@ -161,7 +162,7 @@ mod tests {
             (part, String::new(), whole.repeated(NonZeroU32::new(2).unwrap())),
             (Origin::Original, String::new(), whole),
         ];
-        let bugs = [Bug::Shown(vec![target("log", "lost-write")])];
+        let bugs = [bug(&target("log", "lost-write"))];
         (0..20)
             .filter_map(|seed| {
                 choose(&candidates, &bugs, &mut bench_within(rate, seed, budget))
@@ -195,7 +196,7 @@ mod tests {
         )];
         // Each run shows a lost write.
         let is_accepted = |anomaly| {
-            let bugs = [Bug::Shown(vec![target("log", anomaly)])];
+            let bugs = [bug(&target("log", anomaly))];
             choose(&candidates, &bugs, &mut bench(|_| 1.0, 1)).is_ok_and(|it| it.is_some())
         };
         assert_eq!(

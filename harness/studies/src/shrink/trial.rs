@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
-use super::bug::{Bug, Detail, lacks_loss};
+use super::bug::{Bug, is_lost_service};
 use super::player::{Play, Played, Stop};
 use super::progress::Progress;
 use super::record::{Other, Step};
@@ -36,10 +35,8 @@ pub(super) struct Bench {
     pub(super) progress: Progress,
     /// The name of the runs in the store.
     pub(super) name: String,
-    /// What the stored run broke: all that is not among it is another failure.
-    pub(super) known: Vec<Target>,
-    /// Its findings, unless their details do not matter.
-    pub(super) original: Vec<Finding>,
+    /// The bugs of the stored run. Any other finding is reported.
+    pub(super) known: Vec<Bug>,
     pub(super) steps: Vec<Step>,
     pub(super) others: Vec<Other>,
     /// Whether a run of each kind of trouble is kept already.
@@ -59,13 +56,12 @@ pub(super) enum Shown {
 }
 
 impl Bench {
-    pub(super) fn new(player: Box<dyn Play>, progress: Progress, name: String, known: Vec<Target>) -> Self {
+    pub(super) fn new(player: Box<dyn Play>, progress: Progress, name: String, known: Vec<Bug>) -> Self {
         Self {
             player,
             progress,
             name,
             known,
-            original: Vec::new(),
             steps: Vec::new(),
             others: Vec::new(),
             has_kept_trouble: false,
@@ -117,33 +113,23 @@ impl Bench {
         Ok(Shown::Held)
     }
 
-    /// The detail of a finding, if only that distinguishes it from those of the stored run.
-    fn new_detail(&self, finding: &Finding) -> Option<Detail> {
-        let target = Target::of_finding(finding);
-        let alike = self
-            .original
-            .iter()
-            .filter(|it| Target::of_finding(it).covers(&target));
-        let bugs = Vec::from_iter(alike.map(Bug::of_finding));
-        Detail::of(finding).filter(|_| !bugs.is_empty() && !bugs.iter().any(|bug| bug.explains(finding)))
-    }
-
     /// Records the findings of a run that are neither known nor explained by `bug`. The first run with each is preserved, so
     /// the caller may remove this one.
     pub(super) fn note_others(&mut self, results: &RunResults, directory: &Path, bug: Option<&Bug>) {
         let (bug, mut copy) = (bug.filter(|bug| bug.is_in(results)), None);
         for finding in &results.assessment.findings {
-            let mut target = Target::of_finding(finding);
-            let detail = self.new_detail(finding).map(|it| it.to_string()).or_else(|| {
-                lacks_loss(finding, results, &self.original).then(|| "without lost writes".to_owned())
-            });
-            if detail.is_none() && self.known.iter().any(|known| known.covers(&target))
-                || bug.is_some_and(|bug| bug.explains(finding))
+            if self
+                .known
+                .iter()
+                .chain(bug)
+                .any(|it| it.explains(finding, results))
             {
                 continue;
             }
-            if let Some(detail) = detail {
-                target.anomaly = Some(format!("{} {detail}", target.anomaly.unwrap_or_default()));
+            let mut target = Target::of_finding(finding);
+            let line = finding.message.as_ref().filter(|_| !is_lost_service(finding));
+            if let Some(detail) = finding.location.as_ref().or(line) {
+                target.anomaly = Some(format!("{}: {detail}", target.anomaly.unwrap_or_default()));
             }
             if !finding.confirmed {
                 target.anomaly = Some(format!("{}, unconfirmed", target.anomaly.unwrap_or_default()));

@@ -10,7 +10,7 @@ use splitbrain_runner::build::identify;
 
 use crate::campaign::planning::plan::{Plan, Unit};
 use crate::campaign::storage::directory::CampaignFolder;
-use crate::campaign::tracking::Event;
+use crate::campaign::storage::event::Event;
 use crate::failure::{Failure, Result};
 use crate::options::TestOptions;
 

@@ -2,6 +2,12 @@
 
 pub(super) mod builds;
 mod estimate;
+mod hunts;
+mod investigation;
 pub mod nightly;
+mod pool;
 mod progress;
+pub(super) mod replay;
 pub mod run;
+pub(super) mod tracker;
+mod units;

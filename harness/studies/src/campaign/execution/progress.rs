@@ -1,4 +1,4 @@
-//! What is seen of a campaign while it runs: a bar on a terminal, a line for each finished unit elsewhere.
+//! The progress of a campaign: a bar on a terminal, and a line for each finished unit.
 
 use std::time::Duration;
 
@@ -10,17 +10,17 @@ use crate::campaign::storage::record::Record;
 use crate::executor::status::Status;
 use crate::output;
 
-/// Shows how far a campaign is.
+/// Shows the progress of a shard.
 pub(crate) struct Progress {
     pub(crate) status: Status,
     units: usize,
     done: usize,
-    /// What was told last, for the next line.
+    /// The last estimate that was shown.
     estimate: String,
 }
 
 impl Progress {
-    /// Of a part of so many units, of which some are done.
+    /// For a shard with so many units, of which some are `done`.
     pub(crate) fn start(units: usize, done: usize) -> Self {
         if done > 0 {
             output::note(&format!(
@@ -37,19 +37,18 @@ impl Progress {
         }
     }
 
-    /// A unit turned out to be done already.
+    /// Counts a unit that another process has finished.
     pub(crate) fn skipped(&mut self) {
         self.done += 1;
     }
 
-    /// A unit is finished, by this process in so much time.
+    /// Reports a finished unit, and its duration if this process ran it.
     pub(crate) fn finished(&mut self, record: &Record, unit: &Unit, wall: Option<Duration>) {
         self.done += 1;
         let time = wall.map_or_else(
             || "ended before".to_owned(),
             |wall| format!("{:.1} s", wall.as_secs_f64()),
         );
-        // A planted bug is there to be caught.
         let badge = match (&unit.mutant, record.verdict) {
             (Some(_), RunVerdict::Violation) => "✓ caught".to_owned(),
             (Some(_), RunVerdict::Pass) => "– not caught".to_owned(),
@@ -61,8 +60,8 @@ impl Progress {
         self.status.print(&line);
     }
 
-    /// What is going on now.
-    pub(crate) fn tell(&mut self, running: usize, waiting: usize, estimate: &str) {
+    /// Shows the current state.
+    pub(crate) fn show(&mut self, running: usize, waiting: usize, estimate: &str) {
         let text = format!("{running} running, {waiting} waiting, {estimate}");
         self.status.set_done(self.done);
         self.status.show(text, running > 0 && self.estimate != estimate);

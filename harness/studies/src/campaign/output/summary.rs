@@ -17,7 +17,7 @@ use crate::failure::{Failure, Result};
 pub enum FailOn {
     /// Bugs that appeared, returned or spread to another test since the baseline
     New,
-    /// Any violation
+    /// Any bug that is not a known issue, and too little testing
     Violation,
     /// Any result other than a pass
     #[default]

@@ -1,4 +1,4 @@
-//! The campaign as a person writes it, in TOML.
+//! The campaign file, in TOML.
 //!
 //! ```toml
 //! name = "nightly"
@@ -13,7 +13,7 @@
 //! time-limit = "30s"
 //! ```
 //!
-//! A matrix is the product of its lists. Several matrices are planned one after the other, and a unit that is in two of
+//! A matrix is the product of its lists. Several matrices are planned in order, and a unit that is in two of
 //! them runs once.
 
 use std::path::Path;
@@ -23,19 +23,23 @@ use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
 
 use crate::campaign::planning::fields;
 use crate::campaign::planning::hunts::Searches;
+use crate::campaign::storage::database::relative;
 use crate::catalog;
 use crate::config;
 use crate::failure::{Failure, Result};
 use crate::options::{RunOptions, TestOptions};
 use crate::units::{Span, Timing};
 
+/// The budget of a campaign that is planned for a system.
+const DEFAULT_BUDGET: Span = Span::seconds(30 * 60);
+
 /// The whole file.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct CampaignFile {
-    /// The campaign's name. Nights of one name are compared.
+    /// The campaign's name. Nightly runs with the same name are compared.
     pub name: String,
-    /// How long all its runs may take together on one machine; without it they take as long as they do.
+    /// The time limit on each machine. Without it, there is none.
     #[serde(default)]
     pub budget: Option<Span>,
     /// What the campaign must reach to pass.
@@ -44,26 +48,26 @@ pub struct CampaignFile {
     /// What to run.
     #[serde(default)]
     pub matrix: Vec<Matrix>,
-    /// Searches for unknown bugs.
+    /// Hunts for unknown bugs.
     #[serde(default)]
     pub hunt: Vec<Searches>,
 }
 
-/// What a campaign must reach to pass. A violation is one whatever these say.
+/// What a campaign must reach to pass. No threshold excuses a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct Thresholds {
-    /// How many of a hundred finished runs of systems without a planted bug may be without a verdict [default: 0].
+    /// The percentage of finished runs without a mutant that may lack a verdict [default: 0].
     pub unknown_percent_max: u8,
-    /// How many of a hundred units must have been run [default: 100].
+    /// The percentage of units that must have run [default: 100].
     pub finished_percent_min: u8,
-    /// In how many of a hundred runs each planted bug must be caught. Without it: once in the campaign.
+    /// The percentage of each mutant's runs that must detect it [default: one run].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub caught_percent_min: Option<u8>,
 }
 
 impl Thresholds {
-    /// Refuses what is no part of a hundred: nothing could ever reach it, or nothing ever miss it.
+    /// Rejects percentages above 100.
     fn check(self) -> Result<()> {
         let percents = [
             ("unknown-percent-max", Some(self.unknown_percent_max)),
@@ -92,31 +96,29 @@ impl Default for Thresholds {
     }
 }
 
-/// One product of lists. An empty list is as good as none: the default of `run` stands, except that a matrix must say its
-/// systems and its seeds.
+/// One product of lists. An empty list selects the default of `run`, but the systems and the seeds are required.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default, remote = "Self")]
 pub struct Matrix {
-    /// Systems, or planted bugs: `raft`, `raft/commit-older-term`.
+    /// Systems or mutants: `raft`, `raft/commit-older-term`.
     pub systems: Vec<String>,
     /// The read modes of each run, together: one cluster under one schedule serves them all.
     pub read_modes: Vec<String>,
     /// Workloads.
     pub workloads: Vec<String>,
-    /// Sets of kinds of fault; `[]` is a run without faults. A planted bug for which none are said is run by its own
-    /// recipe.
+    /// Sets of fault types; `[]` is a run without faults. A mutant defaults to its own recipe.
     pub nemeses: Option<Vec<Vec<String>>>,
     /// Numbers of voters.
     pub nodes: Vec<u16>,
     /// Numbers of observers.
     pub observers: Vec<u16>,
-    /// When faults strike.
+    /// When faults are injected.
     pub(crate) timing: Vec<Timing>,
     /// The seeds.
     pub seeds: Vec<u64>,
-    /// In place of `seeds`: the first of them, and
+    /// Instead of `seeds`, the first seed.
     pub first_seed: Option<u64>,
-    /// how many.
+    /// The number of consecutive seeds.
     pub repeats: Option<u64>,
     /// How long load runs in each run.
     pub time_limit: Option<Span>,
@@ -128,7 +130,7 @@ pub struct Matrix {
     pub(crate) table: TestOptions,
 }
 
-/// Options of `run` that a campaign says elsewhere, or that would make a plan depend on more than itself.
+/// Options of `run` that a campaign sets elsewhere, or that would make a plan depend on more than itself.
 const ELSEWHERE: &[(&str, &str)] = &[
     ("system", "name it in `systems`"),
     ("mutant", "name it in `systems`, as SYSTEM/NAME"),
@@ -164,7 +166,7 @@ impl CampaignFile {
     /// Reads a file.
     ///
     /// # Errors
-    /// [`Failure::Usage`] if it cannot be read or is no campaign, with the line, and the nearest known key for one that is
+    /// [`Failure::Usage`] if it cannot be read or is not a campaign, with the line, and the nearest known key for one that is
     /// unknown.
     pub fn read(path: &Path) -> Result<Self> {
         let fail = |error: &dyn std::fmt::Display| {
@@ -172,16 +174,57 @@ impl CampaignFile {
         };
         let text = input_file::read(path, CONFIG_MIB_MAX).map_err(|error| fail(&error))?;
         let mut file = Self::parse(&text).map_err(|failure| fail(&failure))?;
-        // A file that describes a system is named from where this one is.
-        let folder = path.parent().unwrap_or(Path::new(""));
+        // The path of a system file is relative to this file.
+        let directory = path.parent().unwrap_or(Path::new(""));
         let of_matrices = file.matrix.iter_mut().flat_map(|matrix| &mut matrix.systems);
         let of_searches = file.hunt.iter_mut().flat_map(|searches| &mut searches.systems);
         for system in of_matrices.chain(of_searches) {
             if catalog::names_a_file(system) {
-                *system = folder.join(&*system).display().to_string();
+                *system = directory.join(&*system).display().to_string();
             }
         }
         Ok(file)
+    }
+
+    /// Reads a campaign file, or plans a campaign for the system that `subject` names instead.
+    ///
+    /// # Errors
+    /// As [`Self::read`], and if the system is invalid.
+    pub fn open(subject: &Path, budget: Option<Span>) -> Result<Self> {
+        if !names_system(subject) {
+            return Self::read(subject);
+        }
+        Self::parse(&Self::text_for(
+            &subject.to_string_lossy(),
+            Path::new(""),
+            budget,
+        )?)
+    }
+
+    /// The text of the default campaign for a system, as a file in `directory`.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if the system is invalid.
+    pub fn text_for(system: &str, directory: &Path, budget: Option<Span>) -> Result<String> {
+        let (known, _) = catalog::subject(system)?;
+        let name = known.name().split('@').next().unwrap_or_default();
+        let path = match catalog::names_a_file(system) && !directory.as_os_str().is_empty() {
+            true => {
+                let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+                relative(&absolute(directory), &absolute(Path::new(system)))
+                    .display()
+                    .to_string()
+            }
+            false => system.to_owned(),
+        };
+        let [name, budget, path] =
+            [name, &budget.unwrap_or(DEFAULT_BUDGET).to_string(), &path].map(toml::Value::from);
+        Ok(format!(
+            "name = {name}\nbudget = {budget}\n\n\
+             # This hunt takes the time that replays and shrinking leave. It uses all workloads,\n\
+             # read modes and tolerable faults, unless `workloads` or `nemesis` restricts them.\n\
+             [[hunt]]\nsystems = [{path}]\n"
+        ))
     }
 
     /// The name in a file that may be invalid otherwise.
@@ -212,12 +255,28 @@ impl CampaignFile {
             None => usage(error),
         })?;
         for matrix in tables(&table, "matrix") {
-            said_elsewhere(matrix)?;
+            check_run_options(matrix)?;
         }
         config::plain_name("campaign", file.name.clone())?;
         file.thresholds.check()?;
         Ok(file)
     }
+}
+
+/// Whether an argument names a system, a system file or a compose file, and not a campaign file.
+#[must_use]
+pub fn names_system(path: &Path) -> bool {
+    let Ok(text) = input_file::read(path, CONFIG_MIB_MAX) else {
+        return !path.exists() && !catalog::names_a_file(&path.to_string_lossy());
+    };
+    let has = |table: toml::Table| {
+        ["process", "command", "client"]
+            .iter()
+            .any(|key| table.contains_key(*key))
+    };
+    splitbrain_systems::compose::is_compose_file(path)
+        || text.parse().is_ok_and(has)
+        || splitbrain_systems::SystemSpec::parse(&text).is_ok()
 }
 
 /// The tables of this name: `[[matrix]]`.
@@ -263,13 +322,13 @@ fn line_of(text: &str, error: &toml::de::Error) -> String {
     })
 }
 
-fn said_elsewhere(matrix: &toml::Table) -> Result<()> {
+fn check_run_options(matrix: &toml::Table) -> Result<()> {
     let Some(run) = matrix.get("run").and_then(toml::Value::as_table) else {
         return Ok(());
     };
     match ELSEWHERE.iter().find(|(name, _)| run.contains_key(*name)) {
-        Some((name, mend)) => Err(Failure::Usage(format!(
-            "`{name}` is not allowed in a matrix's run: {mend}"
+        Some((name, fix)) => Err(Failure::Usage(format!(
+            "`{name}` is not allowed in a matrix's run: {fix}"
         ))),
         None => Ok(()),
     }
@@ -279,7 +338,7 @@ fn said_elsewhere(matrix: &toml::Table) -> Result<()> {
 mod tests {
     use super::*;
 
-    fn refused(text: &str) -> String {
+    fn rejected(text: &str) -> String {
         CampaignFile::parse(text).unwrap_err().to_string()
     }
 
@@ -290,8 +349,8 @@ mod tests {
         let options = |matrix: &Matrix| (matrix.options().writes_avoid_faults, matrix.run.keys);
         assert_eq!(options(&matrices[0]), (None, None));
         assert_eq!(options(&matrices[1]), (Some(true), Some(2)));
-        assert!(refused(&text.replace("true", "3")).contains("line 4"));
-        assert!(refused(&text.replace("keys", "kyes")).contains("`kyes`"));
+        assert!(rejected(&text.replace("true", "3")).contains("line 4"));
+        assert!(rejected(&text.replace("keys", "kyes")).contains("`kyes`"));
     }
 
     #[test]
@@ -319,7 +378,7 @@ mod tests {
             ),
         ];
         for (text, line, hint) in cases {
-            let message = refused(text);
+            let message = rejected(text);
             assert!(
                 message.contains(line) && message.contains(hint),
                 "{text}: {message}"
@@ -328,8 +387,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_elsewhere_is_refused_with_the_place() {
-        for (name, mend) in ELSEWHERE {
+    fn an_option_that_belongs_elsewhere_is_rejected_with_its_place() {
+        for (name, fix) in ELSEWHERE {
             let value = if *name == "read-mode" || *name == "nemesis" {
                 "[\"x\"]"
             } else if ["nodes", "observers", "seed"].contains(name) {
@@ -341,15 +400,15 @@ mod tests {
             } else {
                 "\"3s\""
             };
-            let message = refused(&format!(
+            let message = rejected(&format!(
                 "name = \"x\"\n[[matrix]]\n[matrix.run]\n{name} = {value}"
             ));
-            assert!(message.contains(mend), "{name}: {message}");
+            assert!(message.contains(fix), "{name}: {message}");
         }
     }
 
     #[test]
-    fn wrong_values_are_refused_with_their_line() {
+    fn wrong_values_are_rejected_with_their_line() {
         let cases = [
             ("name = \"x\"\nbudget = \"soon\"", "line 2"),
             ("name = \"../x\"", "cannot name a campaign"),
@@ -369,7 +428,7 @@ mod tests {
             ("budget = \"3m\"", "missing field `name`"),
         ];
         for (text, expected) in cases {
-            let message = refused(text);
+            let message = rejected(text);
             assert!(message.contains(expected), "{text}: {message}");
         }
     }

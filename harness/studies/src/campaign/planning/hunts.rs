@@ -1,39 +1,37 @@
-//! Units that look for unknown bugs: each is a `splitbrain hunt` in place of a `run`.
+//! Plans the units that are hunts. A hunt without a budget of its own takes the time that the campaign has left.
 
 use std::fmt::Display;
-use std::path::Path;
-use std::process::Output;
+use std::time::Duration;
 
+use super::file::CampaignFile;
+use super::plan::{Plan, Unit};
+use super::planned_file::PlannedFile;
 use serde::Deserialize;
-use splitbrain_reports::assessment::Assessment;
-use splitbrain_reports::results::{OpCounts, RunResults, RunVerdict};
 
-use crate::campaign::planning::file::CampaignFile;
-use crate::campaign::planning::plan::Unit;
-use crate::campaign::planning::planned_file::PlannedFile;
-use crate::catalog;
-use crate::executor::parse_json;
-use crate::executor::retention::results_in;
-use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::hunt;
 use crate::units::{Span, Timing};
-use crate::verdict::decision::INTERRUPTED;
+use crate::{catalog, hunt};
 
-/// How long a search takes where nobody says.
-const BUDGET: Span = Span::millis(10 * 60 * 1_000);
-/// What stands in the place of a workload where a search may ask for any.
+/// The budget of a hunt for a mutant, or in a campaign without a budget.
+const BUDGET: Span = Span::seconds(10 * 60);
+/// A shorter hunt has no time for a run with a failover.
+pub(crate) const HUNT_MIN: Duration = Duration::from_secs(20);
+/// The least budget of a campaign with an open-ended hunt, whose replays may take half of it.
+const BUDGET_MIN: Span = Span::seconds(60);
+/// The most shards of a plan.
+const SHARDS_MAX: usize = 1_000;
+/// The workload of a hunt that may use any.
 const ANY: &str = "any workload";
 
-/// Searches, one for each system.
+/// A table `[[hunt]]`, which plans one hunt for each system.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct Searches {
-    /// Systems, or planted bugs: `raft`, `raft/commit-older-term`.
+    /// Systems or mutants: `raft`, `raft/commit-older-term`.
     pub systems: Vec<String>,
-    /// How long each search takes [default: 10 minutes].
+    /// How long each hunt takes [default: the rest of the campaign's budget, or else 10 minutes].
     pub budget: Option<Span>,
-    /// Only these kinds of fault.
+    /// Only these types of fault.
     pub nemesis: Vec<String>,
     /// Only these workloads.
     pub workloads: Vec<String>,
@@ -41,39 +39,95 @@ pub struct Searches {
     pub nodes: Option<u16>,
 }
 
-/// Whether a unit was a search of everything that the system has.
+impl Unit {
+    /// Whether it is a hunt that takes the rest of the budget.
+    pub(crate) fn is_open_ended(&self) -> bool {
+        self.is_search && self.argument("budget").is_none()
+    }
+}
+
+impl Plan {
+    /// The same plan with each open-ended hunt once for each of these shards, with another seed.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if there are too many.
+    pub fn for_shards(mut self, shards: usize) -> Result<Self> {
+        if shards > SHARDS_MAX {
+            return Err(Failure::Usage(format!(
+                "--shards is {shards}, but the limit is {SHARDS_MAX}; use fewer"
+            )));
+        }
+        let hunts = Vec::from_iter(self.units.extract_if(.., |it| it.is_open_ended()));
+        // Consecutive units belong to different shards.
+        for hunt in hunts {
+            self.units.push(hunt.clone());
+            for shard in 1..shards {
+                let mut copy = hunt.clone();
+                (copy.id, copy.seed) = (
+                    Unit::id_of([hunt.id.clone(), shard.to_string()]),
+                    hunt.seed.wrapping_add(shard as u64),
+                );
+                copy.arguments.retain(|it| !it.starts_with("--seed="));
+                copy.arguments.push(format!("--seed={}", copy.seed));
+                self.units.push(copy);
+            }
+        }
+        self.header.units = self.units.len();
+        self.header.hash = self.content_hash();
+        Ok(self)
+    }
+}
+
+/// Rejects the budget of a campaign with an open-ended hunt if that could test nothing.
+pub(crate) fn check_budget(budget: Duration) -> Result<()> {
+    if budget >= BUDGET_MIN.0 {
+        return Ok(());
+    }
+    Err(Failure::Usage(format!(
+        "a budget of {} is too short for a run with faults and for the replays of its bugs; give at least {BUDGET_MIN}",
+        Span(budget)
+    )))
+}
+
+/// Whether a unit is a hunt with all faults and workloads.
 pub(crate) fn is_of_all(unit: &Unit) -> bool {
     unit.is_search && unit.nemesis.is_empty() && unit.workload == ANY
 }
 
-/// The searches of a campaign as units. Each night has a seed of its own, which is its date: what is learned goes from night to night, and
-/// the same runs once more would teach nothing.
-pub(crate) fn units(file: &CampaignFile, night: &str, first_seed: Option<u64>) -> Result<Vec<Unit>> {
+/// The hunts of a campaign, the open-ended ones last. Their default seed is the date, because the corpus gains nothing from
+/// the same runs.
+pub(super) fn units(file: &CampaignFile, night: &str, first_seed: Option<u64>) -> Result<Vec<Unit>> {
     let date: String = night.chars().filter(char::is_ascii_digit).collect();
     let seed = first_seed.or(date.parse().ok()).unwrap_or(1);
     let mut units = Vec::new();
     for (number, searches) in (1..).zip(&file.hunt) {
-        let refused = |problem: &dyn Display| Failure::Usage(format!("in hunt {number}: {problem}"));
+        let rejected = |problem: &dyn Display| Failure::Usage(format!("in hunt {number}: {problem}"));
         if searches.systems.is_empty() {
-            return Err(refused(&"it names no `systems`"));
+            return Err(rejected(&"it names no `systems`"));
         }
         for subject in &searches.systems {
-            let unit = unit(searches, subject, seed).map_err(|failure| refused(&failure))?;
-            if let Some(budget) = file.budget.filter(|budget| unit.time_limit > *budget) {
-                return Err(refused(&format!(
-                    "the hunt of {subject} has a budget of {}, but the whole campaign has {budget}; change either `budget`",
-                    unit.time_limit
-                )));
+            let unit = unit(searches, subject, seed, file.budget).map_err(|failure| rejected(&failure))?;
+            match file.budget {
+                Some(budget) if unit.is_open_ended() => check_budget(budget.0)?,
+                Some(budget) if unit.time_limit > budget => {
+                    return Err(rejected(&format!(
+                        "the hunt of {subject} has a budget of {}, but the whole campaign has {budget}; change either `budget`",
+                        unit.time_limit
+                    )));
+                }
+                _ => {}
             }
             units.push(unit);
         }
     }
+    units.sort_by_key(Unit::is_open_ended);
     Ok(units)
 }
 
-fn unit(searches: &Searches, subject: &str, seed: u64) -> Result<Unit> {
+fn unit(searches: &Searches, subject: &str, seed: u64, total: Option<Span>) -> Result<Unit> {
     let (system, mutant) = catalog::subject(subject)?;
-    let budget = searches.budget.unwrap_or(BUDGET);
+    let shared = total.filter(|_| searches.budget.is_none() && mutant.is_none());
+    let budget = searches.budget.or(shared).unwrap_or(BUDGET);
     hunt::check(system, &searches.nemesis, budget)?;
     let faults = catalog::faults(hunt::named_faults(&searches.nemesis)?)?;
     for workload in &searches.workloads {
@@ -88,13 +142,13 @@ fn unit(searches: &Searches, subject: &str, seed: u64) -> Result<Unit> {
         || system.name().to_owned(),
         |file| file.path.display().to_string(),
     );
-    let mut rest = vec![format!("--budget={budget}")];
+    let mut rest = Vec::from_iter(shared.is_none().then(|| format!("--budget={budget}")));
     rest.extend(mutant.map(|_| format!("--mutant={subject}")));
     let lists = [("nemesis", &searches.nemesis), ("workload", &searches.workloads)];
     let given = lists.iter().filter(|(_, list)| !list.is_empty());
     rest.extend(given.map(|(flag, list)| format!("--{flag}={}", list.join(","))));
     rest.extend(searches.nodes.map(|nodes| format!("--nodes={nodes}")));
-    // The same search has the same id every night, whatever its seed and wherever the file lies that describes the system.
+    // The ID depends neither on the seed nor on the path of the system file.
     let known_by = described_by
         .as_ref()
         .map_or(named.clone(), |file| file.sha256.clone());
@@ -127,91 +181,17 @@ fn unit(searches: &Searches, subject: &str, seed: u64) -> Result<Unit> {
     })
 }
 
-/// What a search came to, as the results of a unit: those of the run that it found, if it found one.
-pub(crate) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
-    #[derive(Deserialize)]
-    struct Observed {
-        #[serde(default)]
-        assessment: Assessment,
-        #[serde(default)]
-        interrupted: bool,
-    }
-    let record: hunt::Record = parse_json(&output.stdout)?;
-    let Observed {
-        assessment,
-        interrupted,
-    } = parse_json(&output.stdout)?;
-    let signals = [Exit::Interrupted, Exit::Terminated].map(|exit| Some(i32::from(exit.code())));
-    // The exit code of a finding takes precedence over that of a signal.
-    let was_cut_short = interrupted || signals.contains(&output.status.code());
-    let found = record
-        .found
-        .as_ref()
-        .and_then(|found| results_in(found.run.as_deref()?));
-    if let Some(mut results) = found {
-        // A hunt interrupts its last runs itself when its budget ends. Only that of a mutant is complete with a finding.
-        results.interrupted = was_cut_short && (results.interrupted || unit.mutant.is_none());
-        // Every finding of a hunt names its run.
-        results.assessment.absorb(&assessment, Path::new(""));
-        results.assessment.limits = assessment.limits;
-        // A finding hides that the hunt lacks evidence, and one run's gaps are not those of the hunt.
-        results.assessment.gaps = Vec::from_iter(record.evidence_gap().into_iter().chain(assessment.gaps));
-        let errors = record
-            .failed
-            .iter()
-            .map(|it| format!("{}: {}", it.run.display(), it.reason));
-        results.assessment.errors.extend(errors);
-        return Some(results);
-    }
-
-    let (tried, missing) = (record.tried(), record.missing_evidence());
-    let (verdict, reason) = match (&record.found, record.failed.first()) {
-        (Some(found), _) => (RunVerdict::Violation, found.reason.clone()),
-        _ if was_cut_short && assessment.findings.is_empty() => (RunVerdict::Unknown, INTERRUPTED.to_owned()),
-        _ if !assessment.findings.is_empty() => (assessment.verdict(), assessment.reason()),
-        // The harness or the host failed in a run.
-        (None, Some(failed)) => {
-            let run = failed.run.display();
-            let reason = format!("{run}: {}; besides {tried}", failed.reason);
-            (RunVerdict::HarnessError, reason)
-        }
-        _ if missing.is_some() => (RunVerdict::Unknown, missing.unwrap_or_default()),
-        _ if !assessment.gaps.is_empty() => (RunVerdict::Unknown, assessment.reason()),
-        _ => {
-            let reason = format!("no violation in {tried}. {}", record.seen.text());
-            (RunVerdict::Pass, reason)
-        }
-    };
-    Some(RunResults {
-        verdict,
-        reason,
-        assessment,
-        command: unit.command(),
-        interrupted: was_cut_short,
-        ops: OpCounts {
-            ok: record.ops,
-            ..OpCounts::default()
-        },
-        load_seconds: record.load_seconds,
-        ..RunResults::default()
-    })
-}
-
 #[cfg(test)]
-mod tests {
-    use std::os::unix::process::ExitStatusExt as _;
-    use std::process::ExitStatus;
-
+pub(crate) mod tests {
     use super::*;
-    use crate::campaign::planning::plan::Plan;
 
-    fn plan(hunt: &str, night: &str) -> Result<Plan> {
+    pub(crate) fn plan(hunt: &str, night: &str) -> Result<Plan> {
         let text = format!("name = \"x\"\n[[matrix]]\nsystems = [\"zab\"]\nrepeats = 2\n[[hunt]]\n{hunt}");
         Plan::make(&CampaignFile::parse(&text)?, night, None)
     }
 
     #[test]
-    fn a_search_is_the_same_every_night_but_for_its_seed_and_comes_last() {
+    fn a_hunt_is_the_same_every_night_except_for_its_seed_and_comes_last() {
         let text =
             "systems = [\"raft\", \"raft/answer-before-commit\"]\nbudget = \"1m\"\nnemesis = [\"kill\"]";
         let [one, next] = ["2026-01-31", "2026-02-01"].map(|night| plan(text, night).unwrap());
@@ -228,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_searched_is_refused_when_the_night_is_planned() {
+    fn an_impossible_hunt_is_rejected_during_planning() {
         for (text, expected) in [
             (
                 "systems = [\"raft\"]\nnemesis = [\"kill:one\"]",
@@ -250,87 +230,26 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_search_for_which_the_night_is_too_short_is_refused() {
-        let text = "name = \"x\"\nbudget = \"5m\"\n[[hunt]]\nsystems = [\"raft\"]";
-        let refused = Plan::make(&CampaignFile::parse(text).unwrap(), "2026-01-31", None);
-        let message = refused.unwrap_err().to_string();
-        assert!(
-            message.contains("the hunt of raft has a budget of 10m"),
-            "{message}"
-        );
+    fn with_budget(budget: &str, hunts: &str) -> Result<Plan> {
+        let text = format!("name = 'x'\nbudget = '{budget}'\n[[hunt]]\nsystems = ['raft']\n{hunts}");
+        Plan::make(&CampaignFile::parse(&text)?, "2026-01-31", None)
     }
 
     #[test]
-    fn a_search_that_found_nothing_passes_only_if_something_was_tested() {
-        let unit = plan("systems = [\"raft\"]", "2026-01-31")
-            .unwrap()
-            .units
-            .remove(2);
-        let verdict = |runs, failed: bool, code: i32| {
-            let record = hunt::Record {
-                runs,
-                failed: failed
-                    .then(|| hunt::Failed {
-                        reason: "n1 exited by itself".to_owned(),
-                        times: 1,
-                        run: "x".into(),
-                    })
-                    .into_iter()
-                    .collect(),
-                ..hunt::Record::default()
-            };
-            let output = Output {
-                status: ExitStatus::from_raw(code << 8),
-                stdout: serde_json::to_vec(&record).unwrap(),
-                stderr: Vec::new(),
-            };
-            results(&unit, &output).unwrap().verdict
-        };
-        assert_eq!(verdict(3, false, 0), RunVerdict::Pass);
-        assert_eq!(verdict(0, false, 3), RunVerdict::Unknown);
-        assert_eq!(verdict(3, false, 143), RunVerdict::Unknown);
-        assert_eq!(verdict(3, true, 0), RunVerdict::HarnessError);
+    fn a_budget_that_is_too_short_is_rejected() {
+        let message = |budget, keys| with_budget(budget, keys).unwrap_err().to_string();
+        assert!(message("5m", "budget = '10m'").contains("the hunt of raft has a budget of 10m"));
+        assert!(message("59s", "").contains("give at least 1m"));
     }
 
     #[test]
-    fn a_hunt_with_a_finding_keeps_its_lack_of_evidence() {
-        let plan = plan("systems = [\"raft\"]", "2026-01-31").unwrap();
-        let run = tempfile::tempdir().unwrap();
-        let stored = serde_json::to_string(&crate::samples::run(&[])).unwrap();
-        std::fs::write(run.path().join("results.json"), stored).unwrap();
-        std::fs::write(run.path().join("test.json"), "{}").unwrap();
-        for (runs, gaps) in [(0, 1), (3, 0)] {
-            let found = serde_json::json!({"what": "", "reason": "", "again": "", "run": run.path()});
-            let record = hunt::Record {
-                runs,
-                found: Some(serde_json::from_value(found).unwrap()),
-                ..hunt::Record::default()
-            };
-            let output = Output {
-                status: ExitStatus::from_raw(1 << 8),
-                stdout: serde_json::to_vec(&record).unwrap(),
-                stderr: Vec::new(),
-            };
-            assert_eq!(
-                results(&plan.units[2], &output).unwrap().assessment.gaps.len(),
-                gaps
-            );
-        }
-    }
-
-    #[test]
-    fn a_hunt_with_the_exit_code_of_a_finding_may_have_been_interrupted() {
-        let plan = plan("systems = [\"raft\"]", "2026-01-31").unwrap();
-        for interrupted in [false, true] {
-            let mut json = serde_json::to_value(hunt::Record::default()).unwrap();
-            json["interrupted"] = interrupted.into();
-            let output = Output {
-                status: ExitStatus::from_raw(1 << 8),
-                stdout: json.to_string().into_bytes(),
-                stderr: Vec::new(),
-            };
-            assert_eq!(results(&plan.units[2], &output).unwrap().interrupted, interrupted);
-        }
+    fn an_open_ended_hunt_comes_last_and_runs_on_every_shard() {
+        let plan = with_budget("5m", "[[hunt]]\nsystems = ['zab']\nbudget = '1m'").unwrap();
+        assert_eq!(plan.clone().for_shards(1).unwrap(), plan);
+        let plan = plan.for_shards(3).unwrap();
+        let units = Vec::from_iter(plan.units.iter().map(|it| (it.is_open_ended(), it.seed % 10)));
+        assert_eq!(units, [(false, 1), (true, 1), (true, 2), (true, 3)]);
+        assert_ne!(plan.units[2].id, plan.units[3].id);
+        assert_eq!(Plan::parse(&plan.text()).unwrap(), plan);
     }
 }

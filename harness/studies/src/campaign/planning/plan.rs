@@ -160,7 +160,7 @@ impl Unit {
         self.argument("claim")
     }
 
-    fn argument(&self, name: &str) -> Option<&str> {
+    pub(super) fn argument(&self, name: &str) -> Option<&str> {
         let mut arguments = self.arguments.iter();
         arguments.find_map(|argument| argument.strip_prefix("--")?.strip_prefix(name)?.strip_prefix('='))
     }
@@ -322,7 +322,7 @@ impl Plan {
     }
 
     /// The hash of the plan, excluding the hash field.
-    fn content_hash(&self) -> String {
+    pub(super) fn content_hash(&self) -> String {
         let mut unhashed = self.clone();
         unhashed.header.hash = String::new();
         sha256(unhashed.text().as_bytes())

@@ -2,6 +2,7 @@
 
 pub mod database;
 pub mod directory;
+pub(super) mod event;
 pub mod expiry;
 pub mod record;
 pub mod results;

@@ -1,4 +1,4 @@
-//! One bug, and the evidence for its state.
+//! One bug and its attributes.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -6,26 +6,28 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::build::Build;
 
-use super::read_modes::ReadModes;
+use super::evidence::Evidence;
 use super::reproducer::Reproducer;
 use super::targets::TargetId;
-use crate::bugs::{Faults, Identity, Occurrence, Replay};
+use crate::bugs::{Checks, Faults, Identity, Occurrence, Replay};
 use crate::campaign::planning::plan::sha256;
 
-/// A bug is fixed when its clean replays would happen with at most this probability if it were still there.
-const FIXED_RISK: f64 = 0.01;
 /// How many reproducers a bug keeps.
 const REPRODUCERS_MAX: usize = 4;
+/// A bug that cannot be shrunk or reproduced is investigated only this often.
+const INVESTIGATIONS_MAX: u32 = 3;
 
 /// The state of a bug after a nightly run. Lists show them in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum State {
     New,
-    /// It was fixed before this nightly run, and is back.
+    /// It was fixed or closed before this nightly run, and is back.
     Regressed,
     Open,
     Fixed,
+    /// The user has closed it.
+    Closed,
     /// An earlier release found it and then no longer saw it. Those recorded no builds, so it cannot be called fixed.
     Quiet,
 }
@@ -38,58 +40,65 @@ pub(crate) struct StoredRun {
     pub(crate) path: PathBuf,
 }
 
-/// A replay that did not fail, on a build that is not known to have the bug.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct CleanReplay {
-    target: TargetId,
-    reproducer: String,
-    build: Build,
-}
-
-/// A bug of one system.
+/// A bug of one system. Planned directories store it, so the fields that release 4c60f84 lacks have defaults.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Bug {
     pub(crate) id: String,
+    /// The IDs of its duplicates, and those that release 4c60f84 gave it for other faults.
+    #[serde(default)]
+    pub(crate) other_ids: BTreeSet<String>,
     pub(crate) state: State,
     pub(crate) system: String,
     #[serde(flatten)]
     pub(crate) identity: Identity,
+    /// The bugs that the user has marked as its duplicates.
+    #[serde(default)]
+    duplicates: Vec<Identity>,
     /// The finding of its first run.
     pub(crate) summary: String,
+    /// The faults that provoke it. It is empty if the bug occurs without any.
+    pub(crate) faults: Faults,
+    /// Whether a smaller test has confirmed them. Otherwise they are suspects.
+    pub(crate) is_shrunk: bool,
+    /// Every fault that has preceded it in some run.
+    #[serde(default)]
+    pub(super) preceding: Faults,
+    /// Whether it has only ever prevented the start of the cluster.
+    #[serde(default)]
+    pub(super) is_failed_start: bool,
 
     pub(crate) first_seen: String,
     pub(crate) last_seen: String,
-    /// The nightly run on which it was last new or regressed, or spread to a test that had passed.
+    /// The nightly run on which it was last new, or failed a test that had passed.
     pub(crate) changed: String,
-    /// The nightly run on which it was last fixed.
-    pub(crate) fixed_on: Option<String>,
-    /// The build before the one with which it appeared or returned.
-    pub(crate) last_good_build: Option<Build>,
-    /// The build before its first one, if no test of it has passed. It may have the bug too.
+    /// The nightly run on which it last regressed or spread. An earlier acknowledgement does not cover that.
     #[serde(default)]
-    pub(crate) previous_build: Option<Build>,
+    pub(crate) worsened: Option<String>,
+    /// The nightly run on which it was last fixed or closed.
+    pub(crate) fixed_on: Option<String>,
+    /// The build with which it appeared or returned.
+    pub(crate) first_bad_build: Build,
+    /// The latest build before that one with enough clean runs.
+    pub(crate) last_good_build: Option<Build>,
     /// The number of runs that showed it.
     pub(crate) runs: u64,
     pub(crate) example: Option<StoredRun>,
     /// The text that selects it among the bugs of its example.
     #[serde(default)]
     pub(crate) selector: String,
+    /// The most reliable first.
     pub(crate) reproducers: Vec<Reproducer>,
     /// The nightly run of its last replay.
-    pub(super) last_replayed: String,
-    /// Whether it was investigated since it appeared or returned.
-    pub(super) is_investigated: bool,
+    pub(crate) last_replayed: String,
+    #[serde(default)]
+    pub(crate) investigations: u32,
 
     /// The targets that have shown it.
     pub(super) targets: BTreeSet<TargetId>,
     /// The tests in which it occurred.
     pub(super) tests: BTreeSet<String>,
-    #[serde(default)]
-    pub(super) read_modes: ReadModes,
-
-    /// Each build that has shown it, and on which targets. Other settings of that build need not have it.
-    bad_builds: Vec<(Build, BTreeSet<TargetId>)>,
-    clean_replays: Vec<CleanReplay>,
+    #[serde(flatten)]
+    pub(super) evidence: Evidence,
     /// For a bug of an earlier release, on how many consecutive nightly runs its tests passed.
     pub(super) quiet_nights: u64,
     #[serde(skip)]
@@ -103,73 +112,102 @@ pub(crate) struct Activity {
     pub(crate) runs: u64,
     /// The units among them.
     pub(crate) units: BTreeSet<String>,
-    /// The tests to which it has spread, and the read modes to which it has returned.
-    pub(crate) newly_failing: BTreeSet<String>,
+    /// The tests, targets and anomalies to which it has spread.
+    pub(crate) spread: BTreeSet<String>,
     /// The targets on which it is replayed. It is fixed when it is fixed on all of them.
-    pub(super) targets: Vec<TargetId>,
+    pub(crate) targets: Vec<TargetId>,
     /// The target, the reproducer and the outcome of each replay.
-    pub(super) replays: Vec<(TargetId, String, Replay)>,
+    pub(crate) replays: Vec<(TargetId, String, Replay)>,
     /// Why a replay was inconclusive.
     pub(crate) problem: Option<String>,
-    /// Whether a tested build is known to have it,
-    pub(crate) is_build_bad: bool,
-    /// and the targets with such a build.
-    pub(super) bad_targets: BTreeSet<TargetId>,
+    /// The targets whose build has it,
+    pub(crate) bad_targets: BTreeSet<TargetId>,
+    /// and those for which an earlier nightly run has shown that.
+    pub(crate) known_bad_targets: BTreeSet<TargetId>,
     /// A run that can be investigated, and its occurrence.
-    pub(super) candidate: Option<(PathBuf, Occurrence, Reproducer)>,
+    pub(crate) candidate: Option<(PathBuf, Occurrence, Reproducer)>,
 }
 
 impl Activity {
+    /// Whether a tested build has the bug.
+    pub(crate) fn is_present(&self) -> bool {
+        !self.bad_targets.is_empty()
+    }
+
+    /// The number of replays with this outcome on a target.
+    pub(crate) fn count(&self, target: TargetId, outcome: Replay) -> usize {
+        let replays = self.replays.iter();
+        replays.filter(|it| (it.0, it.2) == (target, outcome)).count()
+    }
+
     /// Whether it was replayed, with a conclusive result for each target of those replays.
     pub(crate) fn is_conclusive(&self) -> bool {
-        let has_result = |target: TargetId| {
-            let mut replays = self.replays.iter();
-            replays.any(|(of, _, outcome)| *of == target && *outcome != Replay::Inconclusive)
-        };
+        let has_result = |target| self.count(target, Replay::Failed) + self.count(target, Replay::Clean) > 0;
         !self.replays.is_empty() && self.replays.iter().all(|(target, ..)| has_result(*target))
     }
 }
 
 impl Bug {
-    pub(super) fn new(system: &str, found: &Occurrence, faults: &Faults, build: &Build, night: &str) -> Self {
-        let identity = serde_json::to_string(&(system, &found.symptom, faults)).expect("it is plain data");
+    pub(super) fn new(id: String, system: &str, found: &Occurrence, build: &Build, night: &str) -> Self {
         Self {
-            id: Self::id_of(&identity),
+            id,
+            other_ids: BTreeSet::new(),
             state: State::New,
             system: system.to_owned(),
             identity: Identity::new(found, build),
+            duplicates: Vec::new(),
             summary: found.summary.clone(),
+            faults: found.suspects.clone(),
+            is_shrunk: false,
+            preceding: Faults::new(),
+            is_failed_start: found.is_failed_start,
             first_seen: night.to_owned(),
             last_seen: night.to_owned(),
             changed: night.to_owned(),
+            worsened: None,
             fixed_on: None,
-
+            first_bad_build: build.clone(),
             last_good_build: None,
-            previous_build: None,
             runs: 0,
             example: None,
             selector: String::new(),
             reproducers: Vec::new(),
             last_replayed: String::new(),
-            is_investigated: false,
-
+            investigations: 0,
             targets: BTreeSet::new(),
             tests: BTreeSet::new(),
-            read_modes: ReadModes::default(),
-
-            bad_builds: Vec::new(),
-            clean_replays: Vec::new(),
+            evidence: Evidence::default(),
             quiet_nights: 0,
             tonight: Activity::default(),
         }
     }
 
-    pub(super) fn id_of(identity: &str) -> String {
-        format!("{:.8}", sha256(identity.as_bytes()))
+    pub(super) fn id_of(text: &str) -> String {
+        format!("{:.8}", sha256(text.as_bytes()))
     }
 
     pub(crate) fn is_open(&self) -> bool {
         self.state <= State::Open
+    }
+
+    /// Its own identity, and those of its duplicates.
+    pub(crate) fn identities(&self) -> impl Iterator<Item = &Identity> {
+        [&self.identity].into_iter().chain(&self.duplicates)
+    }
+
+    /// Whether an occurrence on this build has one of its symptoms.
+    pub(crate) fn has_symptom(&self, found: &Occurrence, build: &Build) -> bool {
+        self.identities().any(|it| it.is(found, build))
+    }
+
+    /// Whether a run without findings could have shown it.
+    pub(super) fn could_show_in(&self, run: &Checks) -> bool {
+        let faults = if self.is_shrunk {
+            &self.faults
+        } else {
+            &self.preceding
+        };
+        run.cover(&self.identity.symptom) && (self.faults.is_empty() || !faults.is_disjoint(&run.faults))
     }
 
     /// Whether a target that showed it was removed, so that it is replayed on the others.
@@ -178,95 +216,69 @@ impl Bug {
         !replayed.is_empty() && self.targets.iter().any(|it| !replayed.contains(it))
     }
 
-    /// Whether its failure rate is not measured, or its faults are only suspects.
-    pub(super) fn needs_investigation(&self) -> bool {
-        !self.is_investigated || !self.identity.is_shrunk && !self.identity.faults.is_empty()
+    /// Whether it still needs a reproducer that fails reliably.
+    pub(crate) fn needs_reproducer(&self) -> bool {
+        self.investigations < INVESTIGATIONS_MAX && !self.reproducers.iter().any(Reproducer::is_reliable)
     }
 
-    pub(super) fn is_in(&self, target: TargetId, build: &Build) -> bool {
-        self.bad_builds
-            .iter()
-            .any(|(bad, targets)| bad == build && targets.contains(&target))
+    /// Whether it needs that, or its faults are only suspects.
+    pub(crate) fn needs_investigation(&self) -> bool {
+        self.needs_reproducer() || self.investigations < INVESTIGATIONS_MAX && !self.is_shrunk
     }
 
-    /// The `planned` targets whose build has shown it only on targets that no longer have that build, as when a build of
-    /// the main branch becomes the stable one.
-    pub(super) fn inherited_by(&self, planned: &[(TargetId, Build)]) -> BTreeSet<TargetId> {
-        let has_moved = |build: &Build| {
-            self.bad_builds.iter().any(|(bad, _)| bad == build)
-                && !planned.iter().any(|(id, it)| it == build && self.is_in(*id, it))
-        };
-        planned
-            .iter()
-            .filter(|it| has_moved(&it.1))
-            .map(|it| it.0)
-            .collect()
+    /// Adds an occurrence, and the faults that it `needs` if a smaller test has shown them.
+    pub(super) fn add(&mut self, found: &Occurrence, needs: Option<&Faults>, build: &Build) {
+        if !self.duplicates.iter().any(|it| it.is(found, build)) {
+            self.identity.add(found, build);
+        }
+        self.is_failed_start &= found.is_failed_start;
+        self.preceding.extend(found.preceding.iter().cloned());
+        let needs = needs.or(Some(&found.preceding).filter(|it| it.is_empty()));
+        match needs {
+            Some(needs) if needs.is_empty() || !self.is_shrunk => {
+                (self.faults, self.is_shrunk) = (needs.clone(), true);
+            }
+            _ if self.faults.is_empty() => {}
+            Some(needs) => self.faults.extend(needs.iter().cloned()),
+            None if self.faults.is_disjoint(&found.preceding) => {
+                self.faults.extend(found.suspects.iter().cloned())
+            }
+            None => {}
+        }
+        (self.runs, self.tonight.runs) = (self.runs + 1, self.tonight.runs + 1);
     }
 
     /// Records that the build of a target in this nightly run has the bug.
     pub(super) fn confirm(&mut self, target: TargetId, build: &Build, night: &str) {
-        let was_fixed = !self.is_open() || self.is_fixed_on(target);
         if !self.is_open() {
-            (self.state, self.is_investigated) = (State::Regressed, false);
+            self.last_good_build = self.evidence.fixed_build(target, build);
+            (self.state, self.first_bad_build, self.example) = (State::Regressed, build.clone(), None);
+            self.investigations = self.investigations.min(1);
             night.clone_into(&mut self.changed);
-            self.identity.first_bad_build = build.clone();
-            let mut clean = self.clean_replays.iter().rev();
-            let good = clean.find(|it| it.target == target && it.build != *build);
-            self.last_good_build = good.map(|it| it.build.clone());
-        } else if was_fixed {
-            // Another target has kept it open.
-            self.spread_to("its reproducer, on a target that was fixed".to_owned(), night);
-        }
-        // These replays missed the bug, unless it was fixed in between.
-        for clean in std::mem::take(&mut self.clean_replays) {
-            if clean.target != target {
-                self.clean_replays.push(clean);
-            } else if clean.build == *build || !was_fixed {
-                self.count(&clean.reproducer, false);
+            self.add_bad_build(target, build, true);
+        } else {
+            let was_fixed = self.targets.len() > 1 && self.is_fixed_on(target);
+            if was_fixed {
+                self.spread_to("a target on which it was fixed".to_owned(), night);
+            } else if !self.targets.contains(&target) && !self.tonight.known_bad_targets.contains(&target) {
+                self.spread_to("another target".to_owned(), night);
             }
-        }
-        match self.bad_builds.iter().position(|(bad, _)| bad == build) {
-            Some(at) => self.bad_builds[at].1.extend([target]),
-            None => self.bad_builds.push((build.clone(), BTreeSet::from([target]))),
+            self.add_bad_build(target, build, was_fixed);
         }
         self.targets.insert(target);
         self.tonight.bad_targets.insert(target);
-        (self.quiet_nights, self.tonight.is_build_bad) = (0, true);
+        self.quiet_nights = 0;
     }
 
-    /// Records that an open bug shows in a test that did not show it on the previous build.
-    pub(super) fn spread_to(&mut self, test: String, night: &str) {
+    /// Records that an open bug shows where it did not before. That may be a second bug with its symptom.
+    pub(super) fn spread_to(&mut self, place: String, night: &str) {
         if self.state == State::Open {
-            self.tonight.newly_failing.insert(test);
+            self.tonight.spread.insert(place);
             night.clone_into(&mut self.changed);
         }
     }
 
-    /// Records a replay. A failure has been [confirmed](Self::confirm) before.
-    pub(super) fn add_replay(&mut self, reproducer: &str, outcome: Replay, target: TargetId, build: &Build) {
-        self.tonight
-            .replays
-            .push((target, reproducer.to_owned(), outcome));
-        match outcome {
-            Replay::Failed => self.count(reproducer, true),
-            Replay::Clean if self.is_in(target, build) => self.count(reproducer, false),
-            Replay::Clean => self.clean_replays.push(CleanReplay {
-                target,
-                reproducer: reproducer.to_owned(),
-                build: build.clone(),
-            }),
-            Replay::Inconclusive => {}
-        }
-    }
-
-    fn count(&mut self, reproducer: &str, has_failed: bool) {
-        if let Some(known) = self.reproducers.iter_mut().find(|it| it.id() == reproducer) {
-            known.rate.runs += 1;
-            known.rate.failed += u32::from(has_failed);
-        }
-    }
-
-    /// Puts these reproducers before the known ones.
+    /// Adds reproducers, or their runs if they are known.
     pub(super) fn add_reproducers(&mut self, mut new: Vec<Reproducer>) {
         for known in std::mem::take(&mut self.reproducers) {
             match new.iter_mut().find(|it| it.id() == known.id()) {
@@ -277,11 +289,14 @@ impl Bug {
                 None => new.push(known),
             }
         }
+        // Among reliable ones, the smaller and newer come first.
+        let rank = |it: &Reproducer| if it.is_reliable() { 1.0 } else { it.rate.expected() };
+        new.sort_by(|one, other| rank(other).total_cmp(&rank(one)));
         new.truncate(REPRODUCERS_MAX);
         self.reproducers = new;
     }
 
-    /// Keeps the test of another target, which the known reproducers may not fit.
+    /// Keeps a test whose failure rate is not measured.
     pub(super) fn add_fallback(&mut self, test: &Reproducer) {
         let is_known = self.reproducers.iter().any(|it| it.id() == test.id());
         if !is_known && !test.arguments.is_empty() && self.reproducers.len() < REPRODUCERS_MAX {
@@ -289,37 +304,30 @@ impl Bug {
         }
     }
 
-    /// The number of clean replays on other builds since it last failed, for the target that has the fewest.
-    pub(crate) fn clean_replays(&self) -> usize {
-        let count = |target: &TargetId| {
-            self.clean_replays
-                .iter()
-                .filter(|it| it.target == *target)
-                .count()
-        };
-        let fewest = self.tonight.targets.iter().map(count).min();
-        fewest.unwrap_or(self.clean_replays.len())
+    /// Closes it at the user's request. It regresses if a run shows it again.
+    pub(super) fn close(&mut self, night: &str) {
+        (self.state, self.fixed_on) = (State::Closed, Some(night.to_owned()));
+        self.evidence = Evidence::default();
     }
 
-    /// The accepted probability of those replays if the bug were still there. Each build is another chance to be wrong.
-    fn risk(&self) -> f64 {
-        FIXED_RISK / self.bad_builds.len().max(1) as f64
-    }
-
-    /// Whether a target has enough clean replays.
-    pub(super) fn is_fixed_on(&self, target: TargetId) -> bool {
-        let chance = |reproducer: &Reproducer| {
-            let id = reproducer.id();
-            let of_target = self.clean_replays.iter().filter(|it| it.target == target);
-            let clean = of_target.filter(|it| it.reproducer == id).count();
-            reproducer.rate.chance_of_clean(clean as u32)
-        };
-        self.reproducers.iter().map(chance).product::<f64>() <= self.risk()
-    }
-
-    /// How many clean replays of its first reproducer show that it is fixed.
-    pub(crate) fn replays_needed(&self) -> u32 {
-        let rate = self.reproducers.first().map(|it| it.rate);
-        rate.unwrap_or_default().clean_runs_needed(self.risk())
+    /// Takes over a bug that the user has marked as its duplicate.
+    pub(super) fn absorb(&mut self, other: Self) {
+        if other.is_open() && !self.is_open() {
+            self.state = State::Open;
+            self.evidence.clone_from(&other.evidence);
+        }
+        self.other_ids
+            .extend(other.other_ids.into_iter().chain([other.id]));
+        self.duplicates
+            .extend(other.duplicates.into_iter().chain([other.identity]));
+        self.preceding.extend(other.preceding);
+        self.targets.extend(other.targets);
+        self.tests.extend(other.tests);
+        self.runs += other.runs;
+        self.last_seen = other.last_seen.max(std::mem::take(&mut self.last_seen));
+        other.reproducers.iter().for_each(|it| self.add_fallback(it));
+        self.tonight.runs += other.tonight.runs;
+        self.tonight.units.extend(other.tonight.units);
+        self.tonight.bad_targets.extend(other.tonight.bad_targets);
     }
 }

@@ -20,6 +20,9 @@ pub(crate) struct KnownIssue {
     pub(crate) link: String,
     /// The last date on which it applies.
     pub(crate) expires: Option<String>,
+    /// The date up to which it also covers regressions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    renewed: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -36,6 +39,7 @@ struct Entry {
     link: String,
     /// A TOML date, or the same as a string.
     expires: Option<toml::Value>,
+    renewed: Option<toml::Value>,
 }
 
 impl KnownIssues {
@@ -57,7 +61,13 @@ impl KnownIssues {
     pub(crate) fn parse(text: &str) -> std::result::Result<Self, String> {
         let file: File = toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())?;
         let mut issues: Vec<KnownIssue> = Vec::new();
-        for Entry { id, link, expires } in file.issue {
+        for Entry {
+            id,
+            link,
+            expires,
+            renewed,
+        } in file.issue
+        {
             let id = id.trim().to_ascii_lowercase();
             if issues.iter().any(|known| known.id == id) {
                 return Err(format!("the bug {id} has two entries; remove one"));
@@ -65,9 +75,18 @@ impl KnownIssues {
             if link.trim().is_empty() {
                 return Err(format!("the bug {id} has an empty `link`; name its ticket"));
             }
-            let invalid = || format!("`expires` of the bug {id} is not a date; write one such as 2026-01-31");
-            let expires = expires.map(|it| date(&it).ok_or_else(invalid)).transpose()?;
-            issues.push(KnownIssue { id, link, expires });
+            let read = |key: &str, value: Option<toml::Value>| {
+                let invalid =
+                    || format!("`{key}` of the bug {id} is not a date; write one such as 2026-01-31");
+                value.map(|it| date(&it).ok_or_else(invalid)).transpose()
+            };
+            let (expires, renewed) = (read("expires", expires)?, read("renewed", renewed)?);
+            issues.push(KnownIssue {
+                id,
+                link,
+                expires,
+                renewed,
+            });
         }
         Ok(Self(issues))
     }
@@ -84,9 +103,20 @@ fn date(value: &toml::Value) -> Option<String> {
 impl KnownIssue {
     /// Whether it no longer applies to the nightly run with this label.
     pub(crate) fn has_expired(&self, night: &str) -> bool {
-        let date = night.split('.').next().unwrap_or_default();
-        self.expires.as_deref().is_some_and(|expires| expires < date)
+        self.expires
+            .as_deref()
+            .is_some_and(|expires| expires < date_of(night))
     }
+
+    /// Whether it covers a bug that regressed or spread on the nightly run with this label.
+    pub(crate) fn covers(&self, worsened: &str) -> bool {
+        self.renewed.as_deref() >= Some(date_of(worsened))
+    }
+}
+
+/// The date in the label of a nightly run.
+pub(crate) fn date_of(night: &str) -> &str {
+    night.split('.').next().unwrap_or_default()
 }
 
 #[cfg(test)]

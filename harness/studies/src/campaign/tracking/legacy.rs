@@ -1,24 +1,23 @@
-//! The bugs of the nightly runs that earlier releases stored, which have only signatures.
+//! The bugs of the nightly runs that earlier releases stored, which have only signatures or lack some events.
 
 use splitbrain_reports::assertions::SATISFIED;
 use splitbrain_reports::assessment::{Finding, FindingKind};
+use splitbrain_reports::results::RunVerdict;
 
 use super::bug::{Bug, State};
-use super::event::Found;
+use super::ledger::Context;
 use super::reproducer::Reproducer;
-use crate::bugs::{Faults, Occurrence, Symptom};
+use crate::bugs::{Checks, Faults, Occurrence, Symptom};
 use crate::campaign::planning::plan::Unit;
+use crate::campaign::storage::event::{CleanRuns, Found};
 use crate::campaign::storage::record::Record;
 use crate::campaign::tracking::signature::Signature;
 use crate::campaign::tracking::signature_history::QUIET_NIGHTS_MIN;
 
 /// The bugs of a unit, if it has any. All its faults are suspects.
 pub(super) fn found(unit: &Unit, record: &Record) -> Option<Found> {
-    let kinds = unit.nemesis.iter().filter_map(|name| name.split(':').next());
-    let occurrence = |signature| {
-        let faults: Faults = kinds.clone().map(str::to_owned).collect();
-        Occurrence::new(symptom(signature), &record.reason, faults.clone(), faults)
-    };
+    let occurrence =
+        |signature| Occurrence::new(symptom(signature), &record.reason, faults(unit), faults(unit));
     let confirmed = record.failures().filter(|it| !it.is_unconfirmed());
     let occurrences: Vec<Occurrence> = confirmed.map(occurrence).collect();
     if occurrences.is_empty() {
@@ -36,6 +35,36 @@ pub(super) fn found(unit: &Unit, record: &Record) -> Option<Found> {
         run: record.run.as_ref().map(Into::into),
         occurrences,
         reproducer,
+        replayed: None,
+    })
+}
+
+fn faults(unit: &Unit) -> Faults {
+    let kinds = unit.nemesis.iter().filter_map(|name| name.split(':').next());
+    kinds.map(str::to_owned).collect()
+}
+
+/// The passes of release 4c60f84, which recorded builds, but not what its runs had checked.
+pub(super) fn clean_runs<'a>(context: &'a Context<'_>) -> impl Iterator<Item = CleanRuns> + 'a {
+    let is_needed = context.is_of_earlier_release && !context.builds.is_empty();
+    let records = context.night.clean_records();
+    let passed =
+        records.filter(move |(unit, it)| is_needed && !unit.is_search && it.verdict == RunVerdict::Pass);
+    passed.map(|(unit, record)| {
+        let claims = record
+            .claims
+            .iter()
+            .map(|it| (it.read_mode.clone(), it.claim.clone()));
+        let checks = Checks {
+            faults: faults(unit),
+            claims: claims.collect(),
+            ..Checks::default()
+        };
+        CleanRuns {
+            unit: unit.id.clone(),
+            seed: unit.seed,
+            runs: vec![(checks, 1)],
+        }
     })
 }
 
@@ -59,7 +88,7 @@ fn symptom(signature: &Signature) -> Symptom {
 pub(super) fn age(bugs: &mut [Bug], has_passed: impl Fn(&String) -> bool, is_earlier_release: bool) {
     let absent = bugs
         .iter_mut()
-        .filter(|bug| bug.state == State::Open && !bug.tonight.is_build_bad);
+        .filter(|bug| bug.state == State::Open && !bug.tonight.is_present());
     for bug in absent.filter(|bug| is_earlier_release || bug.reproducers.is_empty()) {
         bug.quiet_nights += u64::from(bug.tests.iter().any(&has_passed));
         if bug.quiet_nights >= QUIET_NIGHTS_MIN {

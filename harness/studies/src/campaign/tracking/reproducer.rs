@@ -1,18 +1,24 @@
 //! A test that shows a bug. It is stored in the database, so it does not depend on any run directory.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::assessment::{ClosedBy, Gap};
+use splitbrain_reports::results::RunResults;
 
-use crate::bugs::{FailureRate, Faults};
+use crate::bugs::FailureRate;
 use crate::campaign::execution::builds::Target;
 use crate::campaign::planning::plan::{Unit, sha256};
 use crate::executor::run_command;
 use crate::failure::{Failure, Result};
+use crate::shrink::expected_load;
 use crate::store::RunFolder;
 use crate::test_file::Test;
+use crate::units::Span;
+use crate::verdict::evidence::FAULTS_REACHED_SYSTEM;
 use crate::{rerun, schedule_file};
 
 /// The options that say where a run's files are, and not what it tests.
@@ -20,6 +26,10 @@ const LOCATIONS: [&str; 3] = ["--store=", "--name=", "--schedule="];
 /// What a run takes beyond its load, roughly.
 const OVERHEAD: Duration = Duration::from_secs(3);
 
+/// How far a test is extended when its triggers are removed.
+const CONTROL_MS_MAX: u64 = 10_000;
+
+const TIME_LIMIT: &str = "--time-limit=";
 const FAULT_OPTIONS: [&str; 4] = ["--nemesis=", "--fault-", "--timing=", "--writes-avoid-faults="];
 
 /// The options of `run` and the fault schedule of a test, with its record of failing.
@@ -34,12 +44,44 @@ pub(crate) struct Reproducer {
     pub(crate) schedule: Option<String>,
     pub(crate) load_ms: u64,
     pub(crate) rate: FailureRate,
+    /// The least evidence with which it has shown the bug.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    baseline: Option<Baseline>,
     /// False if release 4c60f84 stored it, whose arguments omit that release's defaults.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_current_defaults: bool,
 }
 
+/// A short test seldom has all the evidence for a pass, although it shows its bug.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct Baseline {
+    gaps: BTreeSet<String>,
+    /// The number of requests that succeeded.
+    ok: u64,
+}
+
 impl Reproducer {
+    /// Records the evidence of a run that showed the bug.
+    pub(crate) fn add_failure(&mut self, results: &RunResults) {
+        // Its waits for failovers and triggers are known only now.
+        self.load_ms = self.load_ms.max((results.load_seconds * 1e3) as u64);
+        let (gaps, ok) = (BTreeSet::new(), results.ops.ok);
+        let baseline = self.baseline.get_or_insert(Baseline { gaps, ok });
+        let gaps = results.assessment.gaps.iter().filter(|it| is_of_length(it));
+        baseline.gaps.extend(gaps.map(|it| it.name.clone()));
+        baseline.ok = baseline.ok.min(ok);
+    }
+
+    /// Removes the gaps with which it has shown the bug, unless the run served far fewer requests than that one.
+    pub(crate) fn excuse_gaps(&self, results: &mut RunResults) {
+        if let Some(baseline) = self.baseline.as_ref().filter(|it| 2 * results.ops.ok > it.ok) {
+            results
+                .assessment
+                .gaps
+                .retain(|it| !baseline.gaps.contains(&it.name));
+        }
+    }
+
     /// The test of a unit that is not a hunt.
     pub(crate) fn of_unit(unit: &Unit) -> Self {
         let (target, arguments) = Target::split(&unit.arguments);
@@ -48,94 +90,74 @@ impl Reproducer {
             arguments,
             schedule: None,
             load_ms: unit.time_limit.as_millis(),
+            baseline: None,
             has_current_defaults: true,
             rate: FailureRate::default(),
         }
     }
 
     /// The test of a stored run. The run may name a copy of the system file, so the caller knows the `target` better.
-    pub(super) fn of_run(directory: &Path, target: &Target) -> Result<Self> {
-        let mut test = Test::read(&RunFolder::open(directory)?.test_json())?;
-        // Another known bug could end each replay early.
-        (test.stop_on_violation, test.stops_when_decided) = (false, false);
+    pub(crate) fn of_run(directory: &Path, target: &Target) -> Result<Self> {
+        Ok(Self::of_test(
+            Test::read(&RunFolder::open(directory)?.test_json())?,
+            target,
+        ))
+    }
+
+    pub(crate) fn of_test(mut test: Test, target: &Target) -> Self {
+        // Another known bug could end each replay early. A repeated schedule would take too long without that.
+        test.stop_on_violation &= test.schedule.repeat.is_some();
+        test.stops_when_decided = false;
         let mut words = rerun::words(&test, test.has_all_read_modes);
         words.retain(|word| !LOCATIONS.iter().any(|it| word.starts_with(it)));
         let schedule = || schedule_file::to_toml(&test.schedule, &[], test.first_node());
-        Ok(Self {
+        Self {
             target: target.clone(),
             arguments: target.others(&words),
             schedule: test.schedule_file.is_some().then(schedule),
-            load_ms: test.time_limit.as_millis(),
+            load_ms: expected_load(&test).as_millis() as u64,
+            baseline: None,
             has_current_defaults: true,
             rate: FailureRate::default(),
-        })
+        }
     }
 
     /// The same test without any fault.
-    pub(super) fn without_faults(&self) -> Self {
-        let is_of_faults = |word: &&String| FAULT_OPTIONS.iter().any(|it| word.starts_with(it));
-        Self {
-            arguments: self
-                .arguments
-                .iter()
-                .filter(|word| !is_of_faults(word))
-                .cloned()
-                .collect(),
-            schedule: None,
-            rate: FailureRate::default(),
-            ..self.clone()
+    pub(crate) fn without_faults(&self) -> Self {
+        let mut test = self.clone();
+        test.arguments
+            .retain(|word| !FAULT_OPTIONS.iter().any(|it| word.starts_with(it)));
+        if test.schedule.take().is_some() {
+            // The time limit of a schedule does not include its waits for triggers.
+            let limit = test.arguments.iter_mut().find(|it| it.starts_with(TIME_LIMIT));
+            if let Some(word) = limit {
+                let planned = word[TIME_LIMIT.len()..].parse().map_or(0, Span::as_millis);
+                test.load_ms = test.load_ms.min(CONTROL_MS_MAX).max(planned);
+                *word = format!("{TIME_LIMIT}{}", Span::millis(test.load_ms));
+            }
         }
+        (test.rate, test.baseline) = (FailureRate::default(), None);
+        test
     }
 
-    /// The same test without these types of fault, if it has some of them and also others.
-    pub(super) fn without(&self, faults: &Faults) -> Option<Self> {
-        let is_kept = |item: &&str| !faults.contains(item.split([':', '=']).next().unwrap_or_default());
-        let kept = |list: &str| Vec::from_iter(list.split(',').filter(is_kept)).join(",");
-        let nemesis = self
-            .arguments
-            .iter()
-            .find_map(|it| it.strip_prefix("--nemesis="))?;
-        if kept(nemesis).is_empty() || kept(nemesis) == nemesis {
-            return None;
-        }
-        let arguments = self
-            .arguments
-            .iter()
-            .filter_map(|word| match word.split_once('=') {
-                Some((flag @ ("--nemesis" | "--fault-weights"), list)) => Some(kept(list))
-                    .filter(|it| !it.is_empty())
-                    .map(|it| format!("{flag}={it}")),
-                _ => Some(word.clone()),
-            });
-        Some(Self {
-            arguments: arguments.collect(),
-            rate: FailureRate::default(),
-            ..self.clone()
-        })
+    pub(crate) fn has_test_of(&self, other: &Self) -> bool {
+        (&self.arguments, &self.schedule) == (&other.arguments, &other.schedule)
     }
 
-    /// Whether its clients use this read mode. A test that names none has all.
-    pub(super) fn has_read_mode(&self, name: &str) -> bool {
-        let named = self
-            .arguments
-            .iter()
-            .find_map(|it| it.strip_prefix("--read-mode="));
-        named.is_none_or(|list| list.split(',').any(|it| it == name))
+    /// Whether it has failed repeatedly, and in at least half of its runs.
+    pub(crate) fn is_reliable(&self) -> bool {
+        self.rate.failed >= 2 && 2 * self.rate.failed >= self.rate.runs
     }
 
     /// Identifies the test, whatever its target and its rate.
-    pub(super) fn id(&self) -> String {
+    pub(crate) fn id(&self) -> String {
         let text = serde_json::to_string(&(&self.arguments, &self.schedule)).expect("they are strings");
         format!("{:.16}", sha256(text.as_bytes()))
     }
 
-    pub(super) fn duration(&self) -> Duration {
-        Duration::from_millis(self.load_ms)
-    }
-
     /// How long a run of it takes, roughly.
-    pub(super) fn wall_time(&self) -> Duration {
-        self.duration() + OVERHEAD
+    pub(crate) fn wall_time(&self) -> Duration {
+        Duration::from_millis(self.load_ms) + OVERHEAD
     }
 
     /// The arguments that give it its original load and faults.
@@ -157,7 +179,7 @@ impl Reproducer {
     }
 
     /// The command that runs it against `target`, in `store`.
-    pub(super) fn command(&self, target: &Target, store: &Path) -> Result<Command> {
+    pub(crate) fn command(&self, target: &Target, store: &Path) -> Result<Command> {
         let mut command = run_command()?;
         command
             .args(target.arguments())
@@ -184,9 +206,40 @@ impl Reproducer {
     }
 }
 
+/// Whether a longer test would close a gap. A fault without an effect is never excused.
+fn is_of_length(gap: &Gap) -> bool {
+    [ClosedBy::AnyRun, ClosedBy::AnySchedule].contains(&gap.closed_by()) && gap.name != FAULTS_REACHED_SYSTEM
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::campaign::synthetic;
+    use crate::samples;
+
+    #[test]
+    fn only_the_gaps_of_a_failed_run_are_excused_and_only_with_a_similar_load() {
+        let run = |ok, gaps: &[&str]| {
+            let mut results = samples::run(&[]);
+            results.ops.ok = ok;
+            results.assessment.gaps = gaps.iter().map(|it| Gap::new(*it, "", None)).collect();
+            results
+        };
+        let mut test = Reproducer::of_unit(&synthetic::plan("2026-01-01", 2).units[0]);
+        test.add_failure(&run(100, &["served", "history-checked"]));
+        let remaining = |ok, gap| {
+            let mut results = run(ok, &[gap]);
+            test.excuse_gaps(&mut results);
+            results.assessment.gaps.len()
+        };
+        let cases = [
+            (90, "served"),
+            (40, "served"),
+            (90, "failover"),
+            (90, "history-checked"),
+        ];
+        assert_eq!(cases.map(|(ok, gap)| remaining(ok, gap)), [0, 1, 1, 1]);
+    }
 
     #[test]
     fn a_released_reproducer_keeps_its_load_and_its_faults() {
@@ -198,6 +251,7 @@ mod tests {
             schedule: None,
             load_ms: 30_000,
             rate: FailureRate::default(),
+            baseline: None,
             has_current_defaults: true,
         };
         assert_eq!(current.options(), words[1..]);

@@ -10,7 +10,7 @@ use crate::campaign::planning::plan::{Plan, Unit};
 
 /// Identifies a target, and those that replace it in later plans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct TargetId(usize);
+pub(crate) struct TargetId(usize);
 
 /// All targets that a campaign has planned.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -29,8 +29,9 @@ struct Known {
     target: Target,
     /// The builds of the two latest nightly runs in which they differed, the older one first.
     builds: Vec<Build>,
-    /// Whether it has replaced another target.
-    is_replacement: bool,
+    /// The hash of its system file in the latest plan.
+    #[serde(default)]
+    file: Option<String>,
 }
 
 impl Known {
@@ -47,12 +48,18 @@ impl Known {
 
 impl Targets {
     /// Adds the next plan. If it adds as many targets with some settings as it removes, they replace those in plan order.
-    pub(super) fn add(&mut self, plan: &Plan, builds: &Builds) {
+    /// Returns the targets whose system file has changed.
+    pub(super) fn add(&mut self, plan: &Plan, builds: &Builds) -> Vec<TargetId> {
+        let file_of = |system: &str| {
+            let unit = plan.units.iter().find(|it| it.product() == system)?;
+            Some(unit.described_by.as_ref()?.sha256.clone())
+        };
+        let mut reconfigured = Vec::new();
         let all = Vec::from_iter(Target::all(plan).into_iter().map(|(system, target)| Known {
             system: system.to_owned(),
             target,
             builds: Vec::new(),
-            is_replacement: false,
+            file: file_of(system),
         }));
         let unchanged = Vec::from_iter(all.iter().map(|new| {
             let is_same = |old: &Known| old.system == new.system && old.target == new.target;
@@ -74,7 +81,8 @@ impl Targets {
                 TargetId(self.known.len() - 1)
             });
             let (known, build) = (&mut self.known[id.0], builds.of(&new.target));
-            known.is_replacement |= known.target != new.target;
+            reconfigured.extend((known.file.is_some() && known.file != new.file).then_some(id));
+            known.file.clone_from(&new.file);
             known.target.clone_from(&new.target);
             // A nightly run in which no shard started has no builds, and must not displace the previous one.
             if build != Build::default() && known.builds.last() != Some(&build) {
@@ -84,6 +92,7 @@ impl Targets {
         }
         removed.retain(|id| all.iter().all(|it| it.system != self.known[id.0].system));
         self.paused = removed;
+        reconfigured
     }
 
     /// The targets of a system in the latest plan, each with its build.
@@ -119,13 +128,6 @@ impl Targets {
     pub(super) fn has_settings_of(&self, id: TargetId, others: &BTreeSet<TargetId>) -> bool {
         let mut others = others.iter().filter_map(|it| self.known.get(it.0));
         others.any(|it| it.has_settings_of(&self.known[id.0]))
-    }
-
-    /// Whether a target ever had another build, path or release. Earlier releases recorded no builds.
-    pub(super) fn has_changed(&self, id: TargetId) -> bool {
-        self.known
-            .get(id.0)
-            .is_some_and(|it| it.is_replacement || it.builds.len() > 1)
     }
 
     /// The planned targets that may have a bug. If one that has `shown` it was removed without a replacement, any other

@@ -5,11 +5,10 @@ use std::path::{Path, PathBuf};
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_reports::assessment::MissedWrites;
-use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunResults;
 
 use super::Search;
-use crate::bugs::{Faults, Identity, Occurrence};
+use crate::bugs::{Faults, Identity, Occurrence, single_build};
 use crate::executor::retention::{move_run, update_paths};
 use crate::failure::Result;
 use crate::hunt::findings::Finding;
@@ -45,35 +44,29 @@ impl Search<'_> {
 
     /// Keeps a failing run, unless earlier ones have shown all its bugs.
     pub(super) fn keep_if_new(&mut self, results: RunResults, run: &Path, trial: &Trial) {
-        // All runs of a hunt test one build, even if that cannot be identified.
-        let mut build = Build::default();
-        build.label = Some("hunt".to_owned());
-        let mut bugs = Occurrence::all(&results);
-        let all_bugs = bugs.len();
-        let mut variant = None;
+        let (build, mut bugs) = (single_build(), Occurrence::all(&results));
+        let suspects =
+            |bugs: &[Occurrence]| Faults::from_iter(bugs.iter().flat_map(|it| it.suspects.clone()));
+        let (all_bugs, all_suspects) = (bugs.len(), suspects(&bugs));
         for (at, known) in self.findings.iter_mut().enumerate() {
             let before = bugs.len();
             bugs.retain(|found| {
-                let Some(same) = known.bugs.iter_mut().find(|it| it.explains(found, &build)) else {
-                    return true;
-                };
-                let is_kept =
-                    same.is_certainly(found) || known.variants.iter().any(|it| it.is_certainly(found));
-                if !is_kept {
-                    variant = Some((at, Identity::new(found, &build)));
-                }
-                same.add(found, None, &build);
-                false
+                let same = known.bugs.iter_mut().find(|it| it.is(found, &build));
+                same.map(|it| it.add(found, &build)).is_none()
             });
             known.runs += u64::from(bugs.len() < before);
             if before > 0 && bugs.is_empty() {
-                return match variant {
-                    Some(variant) => self.keep_variant(variant, results, run, trial),
-                    None => self.discard(run),
+                let is_covered = |it: &Faults| it.is_empty() || *it == all_suspects;
+                return match known.suspects.iter().any(is_covered) {
+                    true => self.discard(run),
+                    false => self.keep_other_run((at, all_suspects), results, run, trial),
                 };
             }
         }
-        let faults: Faults = bugs.iter().flat_map(|bug| bug.suspects.clone()).collect();
+        if bugs.iter().any(|it| !self.is_known(it)) {
+            self.shorten();
+        }
+        let faults = suspects(&bugs);
         let mut found = describe(&results, run, trial.strategy.clone());
         // The run's own title may name a bug that is already known.
         if let Some(new) = bugs.first().filter(|_| bugs.len() < all_bugs) {
@@ -82,13 +75,13 @@ impl Search<'_> {
         let mut finding = Finding {
             found,
             workload: trial.workload().unwrap_or_default().to_owned(),
-            faults: Vec::from_iter(faults),
+            faults: Vec::from_iter(faults.clone()),
             after_seconds: self.executor.elapsed().as_secs_f64(),
             runs: 1,
             bugs: bugs.iter().map(|it| Identity::new(it, &build)).collect(),
             other_runs: Vec::new(),
             other_runs_deleted: 0,
-            variants: Vec::new(),
+            suspects: vec![faults],
         };
         if self.findings.len() == FINDINGS_MAX {
             output::note_once(&format!("note: only the first {FINDINGS_MAX} findings are kept"));
@@ -109,10 +102,22 @@ impl Search<'_> {
         self.findings.push(finding);
     }
 
-    /// Keeps another run of the finding at this place. Only shrinking can show whether it has the same cause.
-    fn keep_variant(
+    fn is_known(&self, found: &Occurrence) -> bool {
+        self.known_bugs.iter().any(|it| it.is(found, &single_build()))
+    }
+
+    /// Ends the hunt early, so that its campaign has time to investigate a new bug.
+    fn shorten(&mut self) {
+        if let Some(budget) = self.budget_after_finding.take() {
+            self.budget = budget.max(self.executor.elapsed()).min(self.budget);
+            self.executor.set_budget(self.budget);
+        }
+    }
+
+    /// Keeps a run that shows the finding at this position after other faults.
+    fn keep_other_run(
         &mut self,
-        (at, variant): (usize, Identity),
+        (at, suspects): (usize, Faults),
         results: RunResults,
         run: &Path,
         trial: &Trial,
@@ -133,7 +138,7 @@ impl Search<'_> {
             .iter()
             .for_each(|to| self.observed.all.relocate(run, to));
         self.findings[at].other_runs.extend(found.run);
-        self.findings[at].variants.push(variant);
+        self.findings[at].suspects.push(suspects);
     }
 
     /// The first finding goes to the hunt's directory, and each other to a new one beside it.

@@ -5,7 +5,7 @@ mod launch;
 mod outcomes;
 mod totals;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -26,6 +26,7 @@ use super::strategy::Strategy;
 use super::swarm::Starts;
 use super::trial::Trial;
 use super::untested::Untested;
+use crate::bugs::{Checks, Identity};
 use crate::executor::capacity::Admission;
 use crate::executor::retention::{results_in, runs_in};
 use crate::executor::stalls::Stalls;
@@ -132,6 +133,11 @@ pub(super) struct Search<'a> {
     keeps_going: bool,
     /// The distinct findings, if it does.
     pub(super) findings: Vec<Finding>,
+    /// The bugs that its campaign need not investigate, and the budget once there is another.
+    known_bugs: Vec<Identity>,
+    budget_after_finding: Option<Duration>,
+    /// The number of complete runs without a finding, by what they checked.
+    pub(super) clean_runs: BTreeMap<Checks, u32>,
     pub(super) observed: Observed,
     pub(super) effort: Effort,
     /// Whether a pass needs runs with faults. The user may have selected only a strategy without them.
@@ -142,6 +148,11 @@ pub(super) struct Search<'a> {
     /// Once the remaining runs were interrupted for exceeding it, those whose recovery was overdue then.
     overdue: Option<Vec<PathBuf>>,
     record: Record,
+}
+
+fn read_known_bugs(path: &Path) -> Result<Vec<Identity>> {
+    let fail = |error: &dyn std::fmt::Display| Failure::Input(format!("{}: {error}", path.display()));
+    serde_json::from_slice(&std::fs::read(path).map_err(|error| fail(&error))?).map_err(|error| fail(&error))
 }
 
 impl<'a> Search<'a> {
@@ -198,6 +209,12 @@ impl<'a> Search<'a> {
             refused: 0,
             keeps_going: options.keep_going,
             findings: Vec::new(),
+            known_bugs: options
+                .known_bugs
+                .as_deref()
+                .map_or(Ok(Vec::new()), read_known_bugs)?,
+            budget_after_finding: options.budget_after_finding.map(|it| it.0),
+            clean_runs: BTreeMap::new(),
             incomplete: None,
             observed: Observed::default(),
             effort: Effort::default(),

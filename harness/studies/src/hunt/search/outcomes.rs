@@ -8,6 +8,7 @@ use std::time::Instant;
 use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 
 use super::{REFUSED_MAX, Search, TRIED};
+use crate::bugs::Checks;
 use crate::executor::capacity::children_cpu_seconds;
 use crate::executor::child::last_lines;
 use crate::executor::retention::{prune, remove, results_in, runs_in};
@@ -128,6 +129,9 @@ impl Search<'_> {
         }
         let has_lost_service = results.assessment.findings.iter().any(is_lost_service);
         let is_effective = is_complete && is_checked && !has_lost_service;
+        if let Some(checks) = Checks::of_clean_run(results).filter(|_| is_effective && has_served(results)) {
+            *self.clean_runs.entry(checks).or_default() += 1;
+        }
         self.effort
             .add(&trial.strategy, child.duration, results, is_effective);
         self.field.untested.learn(results, trial.workload(), is_effective);

@@ -1,4 +1,4 @@
-//! The page of a campaign, and beside it what a list of campaigns needs of it.
+//! The dashboard of a campaign, and its summary for lists of campaigns.
 
 mod news;
 mod units;
@@ -12,6 +12,7 @@ use splitbrain_reports::campaign::{self as shown, Dashboard};
 use splitbrain_reports::results::RunVerdict;
 
 use crate::campaign::output::report::{Report, Selection};
+use crate::campaign::output::summary::FailOn;
 use crate::campaign::planning::partition::Partition;
 use crate::campaign::storage::database::Nights;
 use crate::campaign::storage::directory::{CampaignFolder, write_durably};
@@ -28,10 +29,10 @@ const LIMITS_LISTED: usize = 3;
 
 pub use crate::compat::campaign::of_nights;
 
-/// So many shapes of a failure are shown that were known before.
+/// How many known shapes of a failure are shown.
 const SHAPES_MAX: usize = 3;
 
-/// What is told of a campaign in a list: the file `campaign.json` beside the page.
+/// The summary of a campaign for a list: the file `campaign.json` beside the page.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Summary {
@@ -45,7 +46,7 @@ pub struct Summary {
     pub started: String,
     /// The verdict of the night.
     pub verdict: RunVerdict,
-    /// Why.
+    /// The reason for it.
     pub reason: String,
     /// The name of the page.
     pub page: String,
@@ -55,31 +56,31 @@ pub struct Summary {
     pub read_modes: Vec<String>,
     /// The ids of the failures that were seen on the night.
     pub signatures: Vec<String>,
-    /// The file of nights that the page tells of; none where it tells of a folder.
+    /// The database that the page shows, unless it shows a directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// Which part of the units the page tells of, where it is not all: `slice:2/5`.
+    /// The shard that the page shows, unless it shows all units: `slice:2/5`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<String>,
 }
 
-/// Draws the page of one folder again, of the same units as before; of all of them where there is none yet. Returns its path.
+/// Regenerates the page of a directory, for the same shard as before or else for all units. Returns its path.
 ///
 /// # Errors
 /// As [`of_folder`].
-pub fn draw_again(folder: &CampaignFolder) -> Result<PathBuf> {
-    let before = Summary::read(&folder.path().join("campaign.json"));
+pub fn draw_again(directory: &CampaignFolder) -> Result<PathBuf> {
+    let before = Summary::read(&directory.path().join("campaign.json"));
     let part = before.and_then(|summary| summary.part?.parse().ok());
-    of_folder(folder, part.unwrap_or(Partition::WHOLE))
+    of_folder(directory, part.unwrap_or(Partition::WHOLE))
 }
 
 impl Summary {
-    /// The summary in a file; none where there is no such.
+    /// The summary in a file, if that exists and is valid.
     fn read(path: &Path) -> Option<Self> {
         serde_json::from_str(&fs::read_to_string(path).ok()?).ok()
     }
 
-    /// Whether the page tells of this file of nights, which has these campaigns, or of a folder of one of them.
+    /// Whether the page shows this database, or a directory of one of its `campaigns`.
     fn is_of(&self, file: &str, campaigns: &[String]) -> bool {
         match &self.file {
             Some(known) => known == file,
@@ -88,35 +89,35 @@ impl Summary {
     }
 }
 
-/// Writes the page of one folder: of the part that a machine ran, or of all units, where others share the folder. Returns its
-/// path.
+/// Writes the page of one shard, or of all units if other shards share the directory. Returns its path.
 ///
 /// # Errors
-/// If the folder cannot be read or the page not be written.
-pub fn of_folder(folder: &CampaignFolder, partition: Partition) -> Result<PathBuf> {
-    let night = Night::of_folder(folder)?;
+/// If the directory cannot be read, or the page cannot be written.
+pub fn of_folder(directory: &CampaignFolder, partition: Partition) -> Result<PathBuf> {
+    let night = Night::of_folder(directory)?;
     let is_of_others = |(place, record): (usize, &Option<_>)| record.is_some() && !partition.has(place);
     let is_shared = night.records.iter().enumerate().any(is_of_others);
     let partition = if is_shared { Partition::WHOLE } else { partition };
     let night = night.part(partition);
-    let report = Report::of_directory(folder, partition, &KnownIssues::default())?;
+    let report = Report::of_directory(directory, partition, &KnownIssues::default())?;
     let failures = sightings(std::slice::from_ref(&night));
-    let mut places = Places::of(folder.path());
+    let mut places = Places::of(directory.path());
     places.add(&night.plan.header.night, vec![PathBuf::from(".")]);
     let part = (partition != Partition::WHOLE).then(|| partition.to_string());
     let command = "splitbrain campaign status .".to_owned();
-    let told = Told {
+    let contents = Contents {
         report: &report,
 
         nights: &[night],
         failures: &failures,
         places: &places,
+        fail_on: FailOn::default(),
         is_alone: true,
         file: None,
         part,
         command,
     };
-    told.write(folder.path(), "campaign")
+    contents.write(directory.path(), "campaign")
 }
 
 /// What the pages of a database show beside its contents.
@@ -125,6 +126,8 @@ pub fn of_folder(folder: &CampaignFolder, partition: Partition) -> Result<PathBu
 pub struct Dashboards {
     /// The acknowledged bugs.
     pub known_issues: KnownIssues,
+    /// The gate whose result they show.
+    pub fail_on: FailOn,
 }
 
 impl Dashboards {
@@ -136,31 +139,39 @@ impl Dashboards {
     pub fn write(&self, path: &Path) -> Result<Vec<PathBuf>> {
         let file = Nights::open(path)?;
         let campaigns = file.campaigns()?;
-        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        let folder = folder.unwrap_or(Path::new("."));
+        let directory = path
+            .parent()
+            .filter(|directory| !directory.as_os_str().is_empty());
+        let directory = directory.unwrap_or(Path::new("."));
         let name = path
             .file_name()
             .unwrap_or_default()
             .to_string_lossy()
             .into_owned();
         let is_of_another = |stem: &str| {
-            let there = Summary::read(&folder.join(format!("{stem}.json")));
+            let there = Summary::read(&directory.join(format!("{stem}.json")));
             there.is_some_and(|there| !there.is_of(&name, &campaigns))
         };
         let several = campaigns.len() > 1;
         if several && !is_of_another("campaign") {
-            remove_stale(folder)?;
+            remove_stale(directory)?;
         }
         let mut pages = Vec::new();
         for campaign in &campaigns {
             let nights = file.of_campaign(Some(campaign))?;
-            let report = Report::of_nights(&file, folder, &nights, Selection::default(), &self.known_issues)?;
-            let mut places = Places::of(folder);
+            let report = Report::of_nights(
+                &file,
+                directory,
+                &nights,
+                Selection::default(),
+                &self.known_issues,
+            )?;
+            let mut places = Places::of(directory);
             for night in &nights {
                 let name = &night.plan.header.night;
                 places.add(name, file.folders(campaign, name)?);
             }
-            // It is to become the name of a file.
+            // It becomes a file name.
             config::plain_name("campaign", campaign.clone())
                 .map_err(|failure| Failure::Input(format!("{}: {failure}", path.display())))?;
             let mut stem = if several {
@@ -177,26 +188,27 @@ impl Dashboards {
             } else {
                 String::new()
             };
-            let told = Told {
+            let contents = Contents {
                 failures: report.findings.sightings.as_deref().unwrap_or_default(),
                 report: &report,
 
                 nights: &nights,
                 places: &places,
+                fail_on: self.fail_on,
                 is_alone: false,
                 file: Some(name.clone()),
                 part: None,
                 command: format!("splitbrain campaign status {}{which}", quoted(&name)),
             };
-            pages.push(told.write(folder, &stem)?);
+            pages.push(contents.write(directory, &stem)?);
         }
         Ok(pages)
     }
 }
 
-/// Removes the page from when the file had one campaign only: it would stay as it was. Without a summary nobody knows whose it is.
-fn remove_stale(folder: &Path) -> Result<()> {
-    let (page, summary) = (folder.join("campaign.html"), folder.join("campaign.json"));
+/// Removes the outdated page of a database that had only one campaign. A page without a summary may be another's.
+fn remove_stale(directory: &Path) -> Result<()> {
+    let (page, summary) = (directory.join("campaign.html"), directory.join("campaign.json"));
     let is_known = Summary::read(&summary).is_some();
     for file in [&page, &summary] {
         if is_known && file.is_file() {
@@ -206,9 +218,9 @@ fn remove_stale(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The shapes of a failure, as far as anybody reads them.
+/// The most relevant shapes of a failure.
 fn shapes(sighting: &Sighting) -> Vec<shown::Shape> {
-    // Runs of older versions told no shape: beside those nobody knows what is new.
+    // Earlier releases recorded no shapes, so none counts as new after their runs.
     let mut all = sighting.shapes.iter();
     let has_known = all.any(|shape| shape.first_seen < sighting.last_seen);
     let is_ongoing = has_known && sighting.state == State::Ongoing;
@@ -218,39 +230,47 @@ fn shapes(sighting: &Sighting) -> Vec<shown::Shape> {
         count: shape.count,
         is_new: is_new(shape),
     };
-    // What is new is never left out.
+    // New shapes are never omitted.
     let (new, known): (Vec<_>, Vec<_>) = sighting.shapes.iter().partition(|shape| is_new(shape));
     known.into_iter().take(SHAPES_MAX).chain(new).map(shape).collect()
 }
 
-/// All that the page is made from.
-struct Told<'a> {
+/// The data of a page.
+struct Contents<'a> {
     report: &'a Report,
 
     nights: &'a [Night],
     failures: &'a [Sighting],
     places: &'a Places,
+    fail_on: FailOn,
     /// Whether no other night is known.
     is_alone: bool,
     part: Option<String>,
-    /// The name of the file of nights.
+    /// The file name of the database.
     file: Option<String>,
     command: String,
 }
 
-impl Told<'_> {
-    fn write(&self, folder: &Path, stem: &str) -> Result<PathBuf> {
-        let dashboard = self.dashboard(folder);
-        let page = folder.join(format!("{stem}.html"));
+impl Contents<'_> {
+    fn write(&self, directory: &Path, stem: &str) -> Result<PathBuf> {
+        let dashboard = self.dashboard(directory);
+        let page = directory.join(format!("{stem}.html"));
         write_durably(&page, dashboard.page().as_bytes())?;
         let summary = self.summary(&dashboard.campaign, format!("{stem}.html"));
         let text = serde_json::to_string_pretty(&summary).expect("a summary is plain data") + "\n";
-        write_durably(&folder.join(format!("{stem}.json")), text.as_bytes())?;
+        write_durably(&directory.join(format!("{stem}.json")), text.as_bytes())?;
         Ok(page)
     }
 
     fn dashboard(&self, directory: &Path) -> Dashboard {
         let mut dashboard = Dashboard::from(self.campaign());
+        let mut gate = shown::Gate::default();
+        (gate.verdict, gate.sentence) = (
+            self.report.gate(self.fail_on).0,
+            self.report.gate_sentence(self.fail_on),
+        );
+        gate.title = self.report.title();
+        dashboard.gate = Some(gate);
         dashboard.builds = self.report.build_lines();
         dashboard.system_error = self.report.system_error();
         // A campaign of many systems has too many for the top of the page.
@@ -273,11 +293,12 @@ impl Told<'_> {
             entry.set_run(run);
             let mut bug = shown::Bug::default();
             (bug.state, bug.headline, bug.details) =
-                (self.report.state_of(&entry), entry.headline(), entry.details());
+                (self.report.label_of(&entry), entry.headline(), entry.details());
             (bug.id, bug.summary) = (entry.id.clone(), crate::output::shortened(&entry.summary));
             bug.commands = entry.reproduce.iter().chain(&entry.bisect).cloned().collect();
             bug.report = report.map(|it| it.display().to_string());
             match entry.is_open() || entry.is_newly_fixed {
+                true if entry.is_unseen() => dashboard.unseen.push(bug),
                 true => dashboard.bugs.push(bug),
                 false => dashboard.fixed.push(bug),
             }
@@ -320,7 +341,7 @@ impl Told<'_> {
         }
     }
 
-    /// What was seen of each failure, in the order in which it was told.
+    /// The history of each signature.
     fn failures(&self) -> Vec<shown::Failure> {
         let examples = units::examples(self.nights, self.places);
         let failure = |sighting: &Sighting| {
@@ -347,12 +368,14 @@ impl Told<'_> {
                 kept,
             }
         };
-        self.failures.iter().map(failure).collect()
+        // The other signatures belong to bugs, which have their cards.
+        let others = self.failures.iter().filter(|it| self.report.needs_signature(it));
+        others.map(failure).collect()
     }
 
     fn state(&self, state: State) -> shown::FailureState {
         match state {
-            // Nobody can tell, where nothing is known of other nights.
+            // Without other nightly runs, the state is unknown.
             _ if self.is_alone => shown::FailureState::Alone,
             State::New => shown::FailureState::New,
             State::Regressed => shown::FailureState::Regressed,

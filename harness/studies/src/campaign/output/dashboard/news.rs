@@ -1,4 +1,4 @@
-//! What is said first: what is new tonight.
+//! The summary of a nightly run's results in a few sentences.
 
 use splitbrain_reports::results::RunVerdict;
 
@@ -12,25 +12,25 @@ const REASON_MAX: usize = 300;
 pub(super) fn reason(report: &Report) -> String {
     let (findings, night) = (&report.findings, &report.findings.night);
     let (clean, tally) = (night.clean(), night.tally());
-    let mut said = Vec::from_iter(
+    let mut sentences = Vec::from_iter(
         report
             .too_little_tested()
             .map(|why| format!("Too little was tested: {why}.")),
     );
-    said.extend(bugs(report));
+    sentences.extend(bugs(report));
     let unexplained = night
         .violations()
         .filter(|(unit, _)| !report.is_explained(&unit.id))
         .count() as u64;
     if unexplained > 0 {
-        said.push(format!(
+        sentences.push(format!(
             "{} violated a claim without a signature, which counts as new.",
             plural(unexplained, "run")
         ));
     }
     if clean.violation == 0 && report.bugs.iter().all(|bug| !bug.is_present) {
         let verdict = clean.pass + clean.violation;
-        said.push(match (clean.units, verdict) {
+        sentences.push(match (clean.units, verdict) {
             (0, _) if tally.units == 0 => {
                 "This shard of the plan has no units, so there are no results.".to_owned()
             }
@@ -47,7 +47,7 @@ pub(super) fn reason(report: &Report) -> String {
     });
     if let Some((_, first)) = errors.next() {
         let runs = plural(errors.count() as u64 + 1, "run");
-        said.push(format!(
+        sentences.push(format!(
             "{runs} of a clean system ended with an error: {}.",
             short(&first.reason)
         ));
@@ -59,19 +59,19 @@ pub(super) fn reason(report: &Report) -> String {
         .map(|(count, how)| format!("{count} {how}"))
         .collect();
     if !left.is_empty() {
-        said.push(format!("Also: {}.", left.join(", ")));
+        sentences.push(format!("Also: {}.", left.join(", ")));
     }
-    said.join(" ")
+    sentences.join(" ")
 }
 
 /// The number of bugs in each state, if there are any.
 fn bugs(report: &Report) -> Option<String> {
-    let counts = ["found", "new", "regressed", "fixed", "open"]
+    let counts = ["found", "new", "regressed", "fixed", "closed", "open", "not seen"]
         .into_iter()
         .filter_map(|state| {
             let count = report
                 .current_bugs()
-                .filter(|bug| report.state_of(bug) == state)
+                .filter(|bug| report.label_of(bug) == state)
                 .count();
             let state = if state == "open" { "still open" } else { state };
             (count > 0).then(|| format!("{count} {state}"))
@@ -79,7 +79,7 @@ fn bugs(report: &Report) -> Option<String> {
     let counts = Some(Vec::from_iter(counts).join(", ")).filter(|it| !it.is_empty())?;
     let advice = match report.bugs.iter().find(|bug| bug.is_news) {
         _ if !report.has_history => " Use `campaign merge` to see which are new.",
-        Some(bug) if report.state_of(bug) == "open" => " An open bug now fails a test that used to pass.",
+        Some(bug) if report.state_of(bug) == "open" => " An open bug now shows where it did not before.",
         _ => "",
     };
     Some(format!("Bugs: {counts}.{advice}"))

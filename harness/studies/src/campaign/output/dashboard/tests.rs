@@ -1,4 +1,4 @@
-//! What the page says of nights, and how large it becomes.
+//! The contents and the size of the dashboard.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ fn merged(root: &Path, nights: usize, units: u64) -> PathBuf {
     for at in 0..nights {
         let name = format!("2026-{:02}-{:02}", 1 + at / 28, 1 + at % 28);
         let plan = synthetic::plan(&name, units);
-        let folder = CampaignFolder::plan(&root.join(&name), &plan).unwrap();
+        let directory = CampaignFolder::plan(&root.join(&name), &plan).unwrap();
         for (place, unit) in plan.units.iter().enumerate() {
             let (verdict, shape) = match (place, unit.mutant.is_some()) {
                 (0, _) => (RunVerdict::Violation, "known"),
@@ -28,16 +28,16 @@ fn merged(root: &Path, nights: usize, units: u64) -> PathBuf {
             for signature in &mut record.signatures {
                 shape.clone_into(&mut signature.anomaly);
             }
-            // Not durably: ten thousand syncs would be what the test measures.
-            fs::write(folder.record_file(unit), record.text()).unwrap();
+            // Ten thousand syncs would dominate the test's time.
+            fs::write(directory.record_file(unit), record.text()).unwrap();
         }
-        Nights::create(&file).unwrap().merge(&[folder]).unwrap();
+        Nights::create(&file).unwrap().merge(&[directory]).unwrap();
     }
     file
 }
 
 #[test]
-fn what_is_new_stands_first() {
+fn the_gate_and_the_new_bugs_come_first() {
     let root = tempfile::tempdir().unwrap();
     let file = merged(root.path(), 3, 20);
     let pages = of_nights(&file).unwrap();
@@ -45,16 +45,17 @@ fn what_is_new_stands_first() {
     let html = fs::read_to_string(&pages[0]).unwrap();
     let (head, _) = html.split_once("</header>").unwrap();
     for part in [
-        "Violation",
+        "Gate failed",
+        "this build has 1 bug that is not listed as known",
         "campaign run 2026-01-03",
-        "Bugs: 1 new, 1 still open.",
+        "Bugs: 1 still open.",
         "1 without a verdict, 1 not run",
     ] {
         assert!(head.contains(part), "`{part}` is not in: {head}");
     }
     let places = [
-        "linearizable (new)",
         "linearizable (known)",
+        "linearizable (new)",
         "id=\"strip\"",
         "id=\"trends\"",
     ];
@@ -69,44 +70,44 @@ fn what_is_new_stands_first() {
 }
 
 #[test]
-fn a_folder_alone_tells_nothing_as_new() {
+fn a_directory_alone_reports_nothing_as_new() {
     let root = tempfile::tempdir().unwrap();
     merged(root.path(), 1, 20);
-    let folder = CampaignFolder::open(&root.path().join("2026-01-01")).unwrap();
-    let html = fs::read_to_string(of_folder(&folder, Partition::WHOLE).unwrap()).unwrap();
+    let directory = CampaignFolder::open(&root.path().join("2026-01-01")).unwrap();
+    let html = fs::read_to_string(of_folder(&directory, Partition::WHOLE).unwrap()).unwrap();
     assert!(html.contains("to see which are new."));
     assert!(!html.contains("badge state new") && html.contains("</span> seen</span>"));
 }
 
 #[test]
-fn the_part_of_one_machine_is_told_as_such_unless_others_share_the_folder() {
+fn a_shard_is_shown_alone_unless_others_share_the_directory() {
     let root = tempfile::tempdir().unwrap();
     let plan = synthetic::plan("2026-01-01", 8);
-    let folder = CampaignFolder::plan(root.path(), &plan).unwrap();
+    let directory = CampaignFolder::plan(root.path(), &plan).unwrap();
     let ran = |place: usize, verdict| {
         let unit = &plan.units[place];
-        folder
+        directory
             .keep(unit, &synthetic::record(&plan, unit, verdict, "a"))
             .unwrap();
     };
     let part: Partition = "slice:1/4".parse().unwrap();
     ran(0, RunVerdict::Pass);
     ran(4, RunVerdict::Pass);
-    let html = fs::read_to_string(of_folder(&folder, part).unwrap()).unwrap();
+    let html = fs::read_to_string(of_folder(&directory, part).unwrap()).unwrap();
     assert!(html.contains("only slice:1/4 of its units"));
-    // Drawn again it tells of the same part: of the whole much would be missing.
-    let again = fs::read_to_string(draw_again(&folder).unwrap()).unwrap();
+    // It is regenerated for the same shard.
+    let again = fs::read_to_string(draw_again(&directory).unwrap()).unwrap();
     assert_eq!(again, html);
-    // Who ends last must not hide what others found.
+    // The last shard must not hide the findings of the others.
     ran(2, RunVerdict::Violation);
-    let html = fs::read_to_string(of_folder(&folder, part).unwrap()).unwrap();
+    let html = fs::read_to_string(of_folder(&directory, part).unwrap()).unwrap();
     assert!(!html.contains("only slice:1/4"));
     let summary = Summary::read(&root.path().join("campaign.json")).unwrap();
     assert_eq!((summary.verdict, summary.part), (RunVerdict::Violation, None));
 }
 
 #[test]
-fn files_of_nights_in_one_folder_have_a_page_each() {
+fn databases_in_one_directory_have_a_page_each() {
     let root = tempfile::tempdir().unwrap();
     let file = merged(root.path(), 1, 4);
     let page = of_nights(&file).unwrap();
@@ -116,7 +117,7 @@ fn files_of_nights_in_one_folder_have_a_page_each() {
     let pages = of_nights(&other).unwrap();
     assert_eq!(pages, [root.path().join("campaign-other-made-up.html")]);
     assert_eq!(fs::read_to_string(&page[0]).unwrap(), html);
-    // Each keeps its own when it is drawn again.
+    // Each keeps its name when it is regenerated.
     assert_eq!(of_nights(&file).unwrap(), page);
     assert_eq!(of_nights(&other).unwrap(), pages);
 }
@@ -143,8 +144,8 @@ fn campaigns_that_share_a_file_have_a_page_each() {
     let root = tempfile::tempdir().unwrap();
     let file = merged(root.path(), 1, 4);
     of_nights(&file).unwrap();
-    let folder = of_another_campaign(root.path());
-    Nights::create(&file).unwrap().merge(&[folder]).unwrap();
+    let directory = of_another_campaign(root.path());
+    Nights::create(&file).unwrap().merge(&[directory]).unwrap();
     let names: Vec<_> = of_nights(&file)
         .unwrap()
         .iter()
@@ -164,8 +165,8 @@ fn a_file_of_several_campaigns_leaves_the_page_of_another_file_alone() {
     let page = of_nights(&file).unwrap();
     let second = root.path().join("second.sqlite");
     fs::copy(&file, &second).unwrap();
-    let folder = of_another_campaign(root.path());
-    Nights::create(&second).unwrap().merge(&[folder]).unwrap();
+    let directory = of_another_campaign(root.path());
+    Nights::create(&second).unwrap().merge(&[directory]).unwrap();
     assert_eq!(of_nights(&second).unwrap().len(), 2);
     assert!(page[0].exists());
 }

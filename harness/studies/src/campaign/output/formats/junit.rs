@@ -10,7 +10,7 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use splitbrain_reports::results::RunVerdict;
 
-use super::{again, title};
+use super::{reproduction, title};
 use crate::campaign::output::report::{self, Entry};
 use crate::campaign::output::summary::{Findings, verdict_name};
 use crate::campaign::planning::plan::Unit;
@@ -87,7 +87,7 @@ fn case(findings: &Findings, name: String, unit: &Unit, record: Option<&Record>)
             status.set_description(printable(&format!(
                 "{}\n{}",
                 record.reason,
-                again(findings, record)
+                reproduction(findings, record)
             )));
             status
         }

@@ -1,8 +1,8 @@
-//! A night as Markdown, also for the step summaries of GitHub.
+//! The report of a nightly run as Markdown, also for the step summaries of GitHub.
 
 use splitbrain_reports::results::RunVerdict;
 
-use super::{again, other_signatures, title};
+use super::{other_signatures, reproduction, title};
 use crate::campaign::output::report::{Entry, Report};
 use crate::campaign::output::summary::verdict_name;
 use crate::campaign::planning::plan::Unit;
@@ -10,13 +10,13 @@ use crate::campaign::storage::record::Record;
 use crate::campaign::storage::results::{Night, Tally};
 use crate::output::{printable, shortened};
 
-/// What GitHub takes for one step's summary, bytes; a longer one is not shown at all.
+/// GitHub's limit for the summary of a step, in bytes. It does not show a longer one.
 pub const STEP_SUMMARY_MAX: usize = 1 << 20;
-/// Room for the line that tells what was left out.
+/// Room for the line that counts the omitted rows.
 const LEFT_OUT_MAX: usize = 200;
 
 impl Report {
-    /// The night in at most so many bytes: what matters most stands first, and what no longer fits is counted.
+    /// The report in at most `max` bytes. The most important rows come first, and the omitted ones are counted.
     #[must_use]
     pub fn markdown(&self, max: usize) -> String {
         let mut text = head(self);
@@ -48,17 +48,15 @@ impl Report {
 }
 
 fn head(report: &Report) -> String {
-    let night = &report.findings.night;
-    let header = &night.plan.header;
     let glyph = match report.verdict() {
         RunVerdict::Pass => "✓",
         RunVerdict::Unknown => "?",
         RunVerdict::HarnessError => "⊘",
         RunVerdict::Violation => "✗",
     };
-    let (campaign, night) = (cell(&header.campaign), cell(&header.night));
+    let title = cell(&report.title());
     let mut text = format!(
-        "## {glyph} {}: {campaign}, campaign run {night}\n",
+        "## {glyph} {}: {title}\n",
         report
             .system_error()
             .map_or(verdict_name(report.verdict()), |it| it.label())
@@ -85,7 +83,7 @@ fn bugs(report: &Report) -> Rows {
             .collect();
         let [headline, summary, details] =
             [bug.headline(), shortened(&bug.summary), bug.details()].map(|it| cell(&it));
-        let (state, id) = (report.state_of(bug), &bug.id);
+        let (state, id) = (report.label_of(bug), &bug.id);
         format!(
             "| {state} | {id} | {headline}<br>{summary} | {details} | {} |",
             commands.join("<br>")
@@ -96,8 +94,8 @@ fn bugs(report: &Report) -> Rows {
 
 fn tallies(night: &Night) -> Rows {
     let subjects = night.subjects().into_iter().map(|subject| {
-        let planted = if subject.planted { " (mutant)" } else { "" };
-        (format!("{}{planted}", cell(&subject.name)), subject.tally)
+        let suffix = if subject.planted { " (mutant)" } else { "" };
+        (format!("{}{suffix}", cell(&subject.name)), subject.tally)
     });
     let row = |(name, tally): (String, Tally)| {
         format!(
@@ -127,7 +125,7 @@ fn tables(report: &Report) -> Vec<(&'static str, &'static str, Rows)> {
             cell(&title(unit)),
             cell(&record.reason),
             signatures.join(" "),
-            cell(&again(findings, record))
+            cell(&reproduction(findings, record))
         )
     });
     let without = night.units().filter_map(|(unit, record)| Some((unit, record?)));
@@ -193,7 +191,7 @@ fn tables(report: &Report) -> Vec<(&'static str, &'static str, Rows)> {
     ]
 }
 
-/// Text as it may stand in a cell: nothing in it is markup.
+/// Escapes all markup in the text of a cell.
 fn cell(text: &str) -> String {
     let mut safe = String::new();
     for c in printable(text).chars() {
@@ -231,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn a_summary_keeps_within_its_limit_and_tells_what_it_leaves_out() {
+    fn a_summary_keeps_within_its_limit_and_counts_the_omitted_rows() {
         let findings = findings(400, &"long ".repeat(300));
         let whole = markdown(&findings, usize::MAX);
         assert!(whole.matches("\n| raft: ").count() == 200 && !whole.contains("left out"));
@@ -239,7 +237,7 @@ mod tests {
             let cut = markdown(&findings, max);
             assert!(cut.len() <= max, "{} of {max}", cut.len());
             let shown = cut.matches("\n| raft: ").count();
-            let told: usize = cut
+            let omitted: usize = cut
                 .lines()
                 .last()
                 .unwrap()
@@ -248,13 +246,13 @@ mod tests {
                 .unwrap()
                 .parse()
                 .unwrap();
-            assert!(told >= 200 - shown, "{told} and {shown}");
+            assert!(omitted >= 200 - shown, "{omitted} and {shown}");
             assert!(cut.contains("| all except mutants | 200 |"));
         }
     }
 
     #[test]
-    fn nothing_that_a_run_said_is_markup() {
+    fn the_output_of_a_run_is_not_markup() {
         let hostile = "<script>alert(1)</script> | x | [a](javascript:b) `c`\n# d @everyone";
         let text = markdown(&findings(2, hostile), usize::MAX);
         for markup in ["<script", "](", "`c`", "\n# d", "@everyone", "| x |"] {

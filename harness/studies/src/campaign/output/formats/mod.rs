@@ -1,4 +1,4 @@
-//! What was found of a night, for people in a terminal and for machines.
+//! The formats of a report for terminals and CI systems.
 
 mod junit;
 mod markdown;
@@ -16,7 +16,7 @@ use crate::campaign::planning::plan::Unit;
 use crate::campaign::storage::record::Record;
 use crate::campaign::tracking::signature_history::Sighting;
 
-/// A unit in a line, without what it came to.
+/// A unit in one line, without its result.
 pub(crate) fn title(unit: &Unit) -> String {
     // The settings of a mutant come from its recipe.
     let suffix = unit.mutant.is_none().then(|| Target::of(unit).suffix());
@@ -29,10 +29,10 @@ pub(crate) fn title(unit: &Unit) -> String {
     )
 }
 
-/// How a violation is run again: by the folder of its run, where that is still there.
-fn again(findings: &Findings, record: &Record) -> String {
+/// The command that reproduces a violation, from the directory of its run if that still exists.
+fn reproduction(findings: &Findings, record: &Record) -> String {
     let run = record.run.as_ref().and_then(|run| {
-        let mut runs = findings.folders.iter().map(|folder| folder.join(run));
+        let mut runs = findings.folders.iter().map(|directory| directory.join(run));
         runs.find(|run| run.is_dir())
     });
     match run {
@@ -44,6 +44,5 @@ fn again(findings: &Findings, record: &Record) -> String {
 /// The signatures that no bug stands for: those of mutants and of unconfirmed findings.
 fn other_signatures(report: &Report) -> Vec<&Sighting> {
     let all = report.findings.sightings.iter().flatten();
-    all.filter(|it| it.planted || it.signature.is_unconfirmed() || report.bugs.is_empty())
-        .collect()
+    all.filter(|it| report.needs_signature(it)).collect()
 }

@@ -1,8 +1,8 @@
-//! A night in the terminal.
+//! The report of a nightly run for a terminal.
 
 use splitbrain_reports::results::RunVerdict;
 
-use super::{again, other_signatures, title};
+use super::{other_signatures, reproduction, title};
 use crate::campaign::output::report::Report;
 use crate::campaign::planning::plan::Unit;
 use crate::campaign::storage::record::Record;
@@ -10,24 +10,23 @@ use crate::campaign::storage::results::{Subject, Tally};
 use crate::campaign::tracking::signature_history::Sighting;
 use crate::output::{self, Table, wrap};
 
-/// More runs without a verdict than this nobody reads in a terminal.
+/// How many runs without a verdict are listed.
 const WITHOUT_VERDICT_MAX: usize = 20;
 
-/// The first titles of the table of planted bugs.
-const PLANTED: [&str; 4] = ["mutant", "runs", "missed", "caught"];
+/// The first titles of the table of mutants.
+const MUTANTS: [&str; 4] = ["mutant", "runs", "missed", "caught"];
 
 impl Report {
     /// The report for a terminal with this many columns.
     #[must_use]
     pub fn text(&self, width: usize) -> String {
         let (findings, night) = (&self.findings, &self.findings.night);
-        let (header, all) = (&night.plan.header, night.tally());
+        let all = night.tally();
         let mut text = format!(
-            "{}  {}, campaign run {}: {} of {} finished\n",
+            "{}  {}: {} of {} finished\n",
             self.system_error()
                 .map_or_else(|| output::run_badge(self.verdict()), output::error_badge),
-            header.campaign,
-            header.night,
+            self.title(),
             all.finished(),
             output::plural(all.units, "run")
         );
@@ -37,11 +36,11 @@ impl Report {
                 .map(|line| output::paragraph(&format!("build of {line}"), 0, width)),
         );
         text += &format!("\n{}", bugs(self, width));
-        let (planted, clean): (Vec<_>, Vec<_>) =
+        let (mutants, clean): (Vec<_>, Vec<_>) =
             night.subjects().into_iter().partition(|subject| subject.planted);
         let tables = [
             (clean, ["system", "runs", "pass", "violation"]),
-            (planted, PLANTED),
+            (mutants, MUTANTS),
         ];
         let tables = tables.into_iter().filter(|(subjects, _)| !subjects.is_empty());
         let tables: Vec<String> = tables
@@ -64,14 +63,14 @@ impl Report {
             .violations()
             .filter(|(unit, record)| self.needs_listing(unit, record))
         {
-            let said = wrap(
+            let line = wrap(
                 &format!("{}: {}", title(unit), record.reason),
                 width.saturating_sub(2),
             );
             text += &format!(
                 "\n✗ {}\n  {}",
-                said.replace('\n', "\n  "),
-                again(findings, record)
+                line.replace('\n', "\n  "),
+                reproduction(findings, record)
             );
         }
         text += &without_verdict(self, width);
@@ -95,10 +94,14 @@ impl Report {
 fn bugs(report: &Report, width: usize) -> String {
     let mut text = String::new();
     for bug in report.current_bugs() {
-        let glyph = if bug.is_open() { "✗" } else { "✓" };
-        let headline = format!("{glyph} {} {}: {}", report.state_of(bug), bug.id, bug.headline());
+        let glyph = match (bug.is_open(), bug.is_unseen()) {
+            (true, true) => "?",
+            (true, false) => "✗",
+            (false, _) => "✓",
+        };
+        let headline = format!("{glyph} {} {}: {}", report.label_of(bug), bug.id, bug.headline());
         text += &output::paragraph(&headline, 0, width);
-        if bug.is_open() {
+        if bug.is_open() && !bug.is_unseen() {
             text += &output::paragraph(&output::shortened(&bug.summary), 2, width);
         }
         text += &output::paragraph(&bug.details(), 2, width);
@@ -109,12 +112,11 @@ fn bugs(report: &Report, width: usize) -> String {
     text
 }
 
-/// Why runs have no verdict, which is what a night that is unknown leaves one to ask. A planted bug may well keep its cluster
-/// from doing enough: of those, only what the harness or the host failed is told.
+/// Why runs have no verdict. A mutant may prevent its cluster from working, so only its harness errors are listed.
 fn without_verdict(report: &Report, width: usize) -> String {
     let mut text = String::new();
     let mut left = 0;
-    let mut told = 0;
+    let mut listed = 0;
     for (unit, record) in report.findings.night.units() {
         let Some(record) = record.filter(|record| report.needs_listing(unit, record)) else {
             continue;
@@ -123,16 +125,18 @@ fn without_verdict(report: &Report, width: usize) -> String {
             RunVerdict::HarnessError => "⊘",
             RunVerdict::Unknown if unit.mutant.is_none() => "?",
             RunVerdict::Pass if unit.mutant.is_none() && !record.signatures.is_empty() => "!",
+            // The table does not show how much a hunt has tested.
+            RunVerdict::Pass if unit.mutant.is_none() && unit.is_search => "✓",
             _ => continue,
         };
-        if told >= WITHOUT_VERDICT_MAX && record.failures().next().is_none() {
+        if listed >= WITHOUT_VERDICT_MAX && record.failures().next().is_none() {
             left += 1;
             continue;
         }
-        told += 1;
-        let said = format!("{}: {}", title(unit), record.reason);
-        let said = wrap(&said, width.saturating_sub(2));
-        text += &format!("\n{glyph} {}", said.replace('\n', "\n  "));
+        listed += 1;
+        let line = format!("{}: {}", title(unit), record.reason);
+        let line = wrap(&line, width.saturating_sub(2));
+        text += &format!("\n{glyph} {}", line.replace('\n', "\n  "));
     }
     if left > 0 {
         let left = output::plural(left, "more run");
@@ -143,7 +147,7 @@ fn without_verdict(report: &Report, width: usize) -> String {
     text
 }
 
-/// What became of the runs of some systems. A planted bug is planted to be caught: that is no violation, nor a pass otherwise.
+/// The number of runs with each verdict, by system or mutant.
 fn tallies(subjects: &[Subject], titles: [&str; 4]) -> Table {
     let mut table = Table::new().text(titles[0]);
     for title in titles[1..].iter().chain(&["unknown", "error", "not run"]) {
@@ -224,7 +228,7 @@ mod tests {
                 tally,
             })
             .collect();
-        let text = tallies(&subjects, PLANTED).render(80);
+        let text = tallies(&subjects, MUTANTS).render(80);
         assert_eq!(text.lines().count(), subjects.len() + 2, "{text}");
     }
 
@@ -234,7 +238,7 @@ mod tests {
         let records = plan.units.iter().map(|unit| {
             let mut record = synthetic::record(&plan, unit, RunVerdict::Unknown, "a");
             record.reason = match unit.mutant {
-                Some(_) => "its own affair".to_owned(),
+                Some(_) => "of a mutant".to_owned(),
                 None => format!("too little of seed {}", unit.seed),
             };
             Some(record)
@@ -252,6 +256,6 @@ mod tests {
             ),
             "{text}"
         );
-        assert!(!text.contains("its own affair"), "{text}");
+        assert!(!text.contains("of a mutant"), "{text}");
     }
 }

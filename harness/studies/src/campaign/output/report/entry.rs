@@ -1,5 +1,6 @@
 //! A bug as the reports present it.
 
+use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
 use serde::Serialize;
@@ -7,9 +8,9 @@ use splitbrain_reports::build::Build;
 use splitbrain_reports::results::{RunVerdict, SystemError};
 
 use super::Directories;
-use crate::bugs::{FailureRate, Faults};
+use crate::bugs::{FailureRate, Faults, Replay};
 use crate::campaign::tracking::known_issues::KnownIssue;
-use crate::campaign::tracking::{Bug, State, StoredRun};
+use crate::campaign::tracking::{Bug, Ledger, State, StoredRun};
 use crate::output::plural;
 use crate::rerun::{self, quoted};
 
@@ -18,7 +19,12 @@ use crate::rerun::{self, quoted};
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct Entry {
     pub(crate) id: String,
+    /// The other IDs that name it.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    other_ids: BTreeSet<String>,
     pub(crate) state: State,
+    /// Whether this nightly run showed it.
+    pub(crate) seen: bool,
     pub(crate) system: String,
     /// The targets that have shown it, or their replacements.
     pub(super) targets: Vec<String>,
@@ -32,18 +38,20 @@ pub(crate) struct Entry {
     /// The finding of its first run.
     pub(crate) summary: String,
     pub(crate) faults: Faults,
-    /// Whether shrinking has shown that it needs all of them. Otherwise they are suspects.
+    /// Whether a smaller test has confirmed them. Otherwise they are suspects.
     pub(crate) shrunk: bool,
     pub(crate) first_seen: String,
     pub(crate) last_seen: String,
     pub(crate) first_bad_build: Build,
     pub(crate) last_good_build: Option<Build>,
-    /// Where a bisection starts if no good build is known.
+    /// Whether the campaign has tested another build of it before.
     #[serde(skip)]
-    previous_build: Option<Build>,
+    has_earlier_build: bool,
     pub(crate) runs: u64,
     pub(crate) failure_rate: FailureRate,
     pub(crate) clean_replays: usize,
+    /// The planned runs since it last occurred that could have shown it.
+    clean_runs: u32,
     pub(crate) replays_needed: u32,
     /// The evidence for its state, in a sentence.
     pub(crate) status: String,
@@ -85,27 +93,37 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn new(bug: &Bug, night: &str, baseline: Option<&str>, directories: &Directories) -> Self {
+    pub(super) fn new(
+        (ledger, bug): (&Ledger, &Bug),
+        night: &str,
+        baseline: Option<&str>,
+        directories: &Directories,
+    ) -> Self {
         let run = bug.example.as_ref().and_then(|it| locate(it, directories));
         let mut entry = Self {
             id: bug.id.clone(),
+            other_ids: bug.other_ids.clone(),
             state: bug.state,
+            seen: bug.tonight.runs > 0 || bug.tonight.replays.iter().any(|it| it.2 == Replay::Failed),
             system: bug.system.clone(),
-            targets: Vec::new(),
-            names_targets: false,
+            targets: ledger.targets_of(bug),
+            names_targets: ledger.has_several_targets(&bug.system),
+            has_earlier_build: ledger.has_earlier_build(bug),
             title: bug.identity.title(),
-            variants: bug.identity.variants.iter().map(ToString::to_string).collect(),
+            variants: (bug.identity.variants.iter().map(ToString::to_string))
+                .chain(bug.identities().skip(1).map(|it| it.title()))
+                .collect(),
             summary: bug.summary.clone(),
-            faults: bug.identity.faults.clone(),
-            shrunk: bug.identity.is_shrunk,
+            faults: bug.faults.clone(),
+            shrunk: bug.is_shrunk,
             first_seen: bug.first_seen.clone(),
             last_seen: bug.last_seen.clone(),
-            first_bad_build: bug.identity.first_bad_build.clone(),
+            first_bad_build: bug.first_bad_build.clone(),
             last_good_build: bug.last_good_build.clone(),
-            previous_build: bug.previous_build.clone(),
             runs: bug.runs,
             failure_rate: bug.reproducers.first().map(|it| it.rate).unwrap_or_default(),
-            clean_replays: bug.clean_replays(),
+            clean_replays: bug.clean_counts().0,
+            clean_runs: bug.clean_counts().1,
             replays_needed: bug.replays_needed(),
             status: status(bug),
             run: None,
@@ -116,10 +134,10 @@ impl Entry {
             acknowledged: None,
             units: bug.tonight.units.iter().cloned().collect(),
             is_news: bug.is_open() && baseline.map_or(bug.changed == night, |it| bug.changed.as_str() > it),
-            is_newly_fixed: bug.state == State::Fixed && bug.fixed_on.as_deref() == Some(night),
-            is_present: bug.tonight.is_build_bad,
+            is_newly_fixed: !bug.is_open() && bug.fixed_on.as_deref() == Some(night),
+            is_present: bug.tonight.is_present(),
             is_undecided: false,
-            has_spread: bug.state == State::Regressed || !bug.tonight.newly_failing.is_empty(),
+            has_spread: bug.state == State::Regressed || !bug.tonight.spread.is_empty(),
             has_expired: false,
             verdict: bug.identity.symptom.verdict(),
             system_error: bug.identity.symptom.system_error(),
@@ -132,16 +150,16 @@ impl Entry {
     pub(crate) fn set_run(&mut self, run: Option<PathBuf>) {
         let path = run.as_ref().map(|it| it.display().to_string());
         self.reproduce = path.as_deref().map(rerun::repro).or(self.command.clone());
-        let good = self
-            .last_good_build
-            .as_ref()
-            .or(self.previous_build.as_ref())
-            .filter(|it| self.state < State::Open && **it != Build::default());
-        self.bisect = path.zip(good).map(|(run, good)| {
-            let [good, bad] = match [good, &self.first_bad_build].map(revision) {
-                [Some(good), Some(bad)] if good != bad => [good, bad].map(quoted),
-                _ => ["GOOD", "BAD"].map(str::to_owned),
-            };
+        let is_wanted = self.state < State::Open && self.first_bad_build != Build::default();
+        self.bisect = path.filter(|_| is_wanted && self.has_earlier_build).map(|run| {
+            let [good, bad] =
+                match [self.last_good_build.as_ref(), Some(&self.first_bad_build)].map(|it| revision(it?)) {
+                    [Some(good), Some(bad)] if good == bad => ["GOOD", "BAD"].map(str::to_owned),
+                    [good, bad] => [
+                        good.map_or("GOOD".to_owned(), quoted),
+                        bad.map_or("BAD".to_owned(), quoted),
+                    ],
+                };
             let (program, run) = (rerun::program(), quoted(&run));
             format!(
                 "{program} bisect {run} --good {good} --bad {bad} --bug {} --build BUILD_COMMAND",
@@ -155,12 +173,17 @@ impl Entry {
         self.state <= State::Open
     }
 
-    /// New and regressed bugs come first, then the newly fixed, the open and the acknowledged ones.
+    /// Whether it is open, but neither shown on this build nor shown to be fixed.
+    pub(crate) fn is_unseen(&self) -> bool {
+        self.state == State::Open && !self.is_present
+    }
+
+    /// New and regressed bugs come first, then the open, the acknowledged, the newly fixed and the unseen ones.
     pub(super) fn rank(&self) -> (bool, bool, bool, State) {
         let is_news = self.is_news && self.acknowledged.is_none();
         (
             !is_news,
-            !self.is_newly_fixed,
+            self.is_unseen(),
             self.acknowledged.is_some() || !self.is_open(),
             self.state,
         )
@@ -172,6 +195,7 @@ impl Entry {
             State::Regressed => "regressed",
             State::Open => "open",
             State::Fixed => "fixed",
+            State::Closed => "closed",
             State::Quiet => "quiet",
         }
     }
@@ -181,12 +205,7 @@ impl Entry {
         let faults = Vec::from_iter(self.faults.iter().map(String::as_str));
         match faults.is_empty() {
             true => format!("{}, without faults: {}", self.system, self.title),
-            false => format!(
-                "{}, with {}: {}",
-                self.system,
-                faults.join(if self.shrunk { " and " } else { " or " }),
-                self.title
-            ),
+            false => format!("{}, with {}: {}", self.system, faults.join(", "), self.title),
         }
     }
 
@@ -196,6 +215,9 @@ impl Entry {
             true => format!("First seen on {}. {}", self.first_seen, self.status),
             false => format!("First bad build: {}. {}", self.first_bad_build, self.status),
         };
+        if self.bisect.is_some() && self.last_good_build.is_none() {
+            text += " No earlier build had enough clean runs to count as good.";
+        }
         if self.names_targets && !self.targets.is_empty() {
             text += &format!(" It is tracked on: {}.", self.targets.join("; "));
         }
@@ -242,7 +264,15 @@ fn revision(build: &Build) -> Option<&str> {
 }
 
 fn status(bug: &Bug) -> String {
-    let (tonight, clean) = (&bug.tonight, bug.clean_replays() as u64);
+    let (tonight, clean) = (&bug.tonight, bug.clean_counts());
+    let clean = match clean {
+        (replays, 0) => plural(replays as u64, "clean replay"),
+        (replays, runs) => format!(
+            "{} and {}",
+            plural(replays as u64, "clean replay"),
+            plural(runs.into(), "other clean run")
+        ),
+    };
     let rate = bug.reproducers.first().map(|it| it.rate).filter(|it| it.runs > 0);
     let rate = rate.map_or_else(
         || "its failure rate is not measured".to_owned(),
@@ -254,37 +284,31 @@ fn status(bug: &Bug) -> String {
             )
         },
     );
-    let progress = format!(
-        "{clean} of the {} clean replays that a fix needs",
-        bug.replays_needed()
-    );
-    let is_conclusive = tonight.is_conclusive();
     match (bug.state, &tonight.problem) {
-        (State::Fixed, _) if bug.has_lost_target() => format!(
-            "A target that showed it is no longer tested, and it has {} on the others; {rate} before.",
-            plural(clean, "clean replay")
-        ),
-        (State::Fixed, _) => format!(
-            "Fixed after {} on other builds; {rate} before.",
-            plural(clean, "clean replay")
-        ),
-        (State::Quiet, _) => format!("Not seen since {}, before builds were recorded.", bug.last_seen),
-        _ if !tonight.newly_failing.is_empty() => {
-            let tests = Vec::from_iter(tonight.newly_failing.iter().map(String::as_str));
+        (State::Fixed, _) if bug.has_lost_target() => {
             format!(
-                "It now also fails a test that did not show it before: {}.",
-                tests.join("; ")
+                "A target that showed it is no longer tested, and it has {clean} on the others; {rate} before."
             )
+        }
+        (State::Fixed, _) => format!("Fixed after {clean}; {rate} before."),
+        (State::Closed, _) => format!("Closed with `campaign close`; last seen on {}.", bug.last_seen),
+        (State::Quiet, _) => format!("Not seen since {}, before builds were recorded.", bug.last_seen),
+        _ if !tonight.spread.is_empty() => {
+            let places = Vec::from_iter(tonight.spread.iter().map(String::as_str));
+            format!("It has spread to: {}.", places.join("; "))
         }
         _ if tonight.runs > 0 => format!(
             "Seen in {} of this campaign run; {rate}.",
             plural(tonight.runs, "run")
         ),
-        (_, Some(problem)) if !is_conclusive => format!("Its replays were inconclusive: {problem}"),
-        _ if tonight.is_build_bad => {
+        (_, Some(problem)) if !tonight.is_conclusive() => format!("Its replays were inconclusive: {problem}"),
+        _ if tonight.is_present() => {
             format!("Not seen in this campaign run, but this build has shown it; {rate}.")
         }
-        _ if is_conclusive => format!("Not seen in this campaign run; it has {progress}."),
+        _ if !tonight.replays.is_empty() || bug.clean_counts().1 > 0 => format!(
+            "Last seen on {}. It has {clean} since, which is too few to call it fixed; {rate}.",
+            bug.last_seen
+        ),
         _ => format!(
             "Last seen on {}, and not replayed: that needs a plan with its system, the database, and enough budget.",
             bug.last_seen

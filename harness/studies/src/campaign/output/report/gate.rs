@@ -2,12 +2,13 @@
 
 use splitbrain_reports::results::{RunVerdict, SystemError};
 
-use super::Report;
+use super::{Entry, Report};
 use crate::campaign::output::summary::FailOn;
 use crate::campaign::planning::plan::Unit;
+use crate::campaign::tracking::signature::Signature;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::output::plural;
+use crate::output::{plural, shortened};
 use crate::run;
 
 /// Every gate requires that more than this share of the units ran, and that this share of those has a result, unless the campaign's
@@ -17,6 +18,24 @@ const TESTED_PERCENT_MIN: u64 = 50;
 /// The error for `--fail-on new` without a database.
 pub(crate) const NO_HISTORY: &str = "finding new failures requires earlier results: merge the directory with `splitbrain \
     campaign merge DIR -o nights.sqlite`, then run `campaign status` on that database";
+
+/// How many IDs a sentence lists.
+const IDS_MAX: usize = 5;
+
+fn ids(bugs: &[&Entry]) -> String {
+    let listed = bugs.iter().take(IDS_MAX).map(|it| it.id.as_str());
+    Vec::from_iter(listed.chain((bugs.len() > IDS_MAX).then_some("…"))).join(", ")
+}
+
+fn undecided_bugs(bugs: &[&Entry]) -> Option<String> {
+    let count = plural(bugs.len() as u64, "open bug");
+    (!bugs.is_empty()).then(|| {
+        format!(
+            "too few clean runs show a fix of {count} that this build has not shown ({})",
+            ids(bugs)
+        )
+    })
+}
 
 impl Report {
     /// The verdict, which no gate or known issue changes.
@@ -49,13 +68,7 @@ impl Report {
 
     /// What prevents a pass apart from the verdicts of the units and the bugs, a sentence each.
     pub(crate) fn doubts(&self) -> Vec<String> {
-        let undecided = self.bugs.iter().filter(|bug| bug.is_undecided);
-        let undecided = undecided.map(|bug| {
-            format!(
-                "the open bug {} has too few conclusive replays on this build",
-                bug.id
-            )
-        });
+        let undecided = Vec::from_iter(self.bugs.iter().filter(|bug| bug.is_undecided));
         [
             Vec::from_iter(
                 self.too_little_tested()
@@ -71,7 +84,7 @@ impl Report {
             })),
             self.unconfirmed.clone(),
             self.errors.clone(),
-            undecided.collect(),
+            Vec::from_iter(undecided_bugs(&undecided)),
         ]
         .concat()
     }
@@ -84,37 +97,99 @@ impl Report {
         if fail_on == FailOn::New && !self.has_history {
             return Err(Failure::Usage(NO_HISTORY.to_owned()));
         }
+        Ok(run::exit(self.gate(fail_on).0))
+    }
+
+    /// Whether the gate passes and why, in one sentence.
+    #[must_use]
+    pub fn gate_sentence(&self, fail_on: FailOn) -> String {
+        let (verdict, reason) = self.gate(fail_on);
+        let outcome = if verdict == RunVerdict::Pass {
+            "passed"
+        } else {
+            "failed"
+        };
+        format!("The gate {outcome}: {}.", shortened(reason.trim_end_matches('.')))
+    }
+
+    /// The worst result that the gate selects, and its first reason.
+    pub(crate) fn gate(&self, fail_on: FailOn) -> (RunVerdict, String) {
         let night = &self.findings.night;
-        let bugs = self
+        let unlisted = self
             .bugs
             .iter()
             .filter(|bug| bug.acknowledged.is_none() || bug.has_spread);
-        let of_bugs = bugs.map(|bug| match fail_on {
-            FailOn::New if bug.is_news || bug.has_expired => bug.verdict,
-            FailOn::New => RunVerdict::Pass,
-            _ if bug.is_present => bug.verdict,
-            _ if bug.is_undecided => RunVerdict::Unknown,
-            _ => RunVerdict::Pass,
+        let (failing, which) = match fail_on {
+            FailOn::New => (
+                Vec::from_iter(unlisted.clone().filter(|it| it.is_news || it.has_expired)),
+                "new or worse",
+            ),
+            _ => (
+                Vec::from_iter(unlisted.clone().filter(|it| it.is_present)),
+                "not listed as known",
+            ),
+        };
+        let of_bugs = failing.iter().map(|it| it.verdict).max().map(|verdict| {
+            let (count, verb) = (
+                plural(failing.len() as u64, "bug"),
+                if failing.len() == 1 { "is" } else { "are" },
+            );
+            (
+                verdict,
+                format!("this build has {count} that {verb} {which} ({})", ids(&failing)),
+            )
         });
         // What no bug explains is neither known nor acknowledged.
         let unexplained = night
             .clean_records()
-            .filter(|(unit, _)| !self.is_explained(&unit.id));
-        let unexplained = unexplained
-            .map(|(_, record)| record.verdict)
-            .filter(|it| *it > RunVerdict::Unknown);
-        let is_doubtful = night.unconfirmed() > 0
-            || !self.unconfirmed.is_empty()
-            || self.unfinished.is_some()
-            || self.too_little_tested().is_some()
-            || fail_on == FailOn::Unknown
-                && (!night.doubts().is_empty() || self.too_many_incomplete().is_some());
-        let errors = self.errors.iter().map(|_| RunVerdict::HarnessError);
-        let all = of_bugs
+            .filter(|(unit, it)| it.verdict > RunVerdict::Unknown && !self.is_explained(&unit.id));
+        let errors = self
+            .errors
+            .iter()
+            .map(|it| (RunVerdict::HarnessError, it.clone()));
+
+        let mut doubts = Vec::from_iter(
+            self.unfinished
+                .iter()
+                .map(|_| "the latest campaign run did not finish".to_owned()),
+        );
+        let unconfirmed = night
+            .clean_records()
+            .filter(|(_, it)| it.failures().any(Signature::is_unconfirmed));
+        let unconfirmed = unconfirmed.map(|(_, it)| &it.reason).chain(&self.unconfirmed);
+        doubts.extend(unconfirmed.map(|it| format!("a finding is not confirmed: {it}")));
+        let unknown = night
+            .clean_records()
+            .find(|(_, it)| it.verdict == RunVerdict::Unknown);
+        let example = unknown.map_or(String::new(), |(_, it)| {
+            format!(" ({})", it.reason.trim_end_matches('.'))
+        });
+        doubts.extend(
+            self.too_little_tested()
+                .map(|it| format!("too little was tested, because {it}{example}")),
+        );
+        if fail_on != FailOn::New {
+            doubts.extend(undecided_bugs(&Vec::from_iter(
+                unlisted.filter(|it| it.is_undecided),
+            )));
+        }
+        if fail_on == FailOn::Unknown {
+            doubts.extend(night.doubts().into_iter().chain(self.too_many_incomplete()));
+        }
+        let all = (of_bugs.into_iter())
+            .chain(unexplained.map(|(_, it)| (it.verdict, format!("a run failed: {}", it.reason))))
             .chain(errors)
-            .chain(unexplained)
-            .chain(is_doubtful.then_some(RunVerdict::Unknown));
-        Ok(run::exit(all.max().unwrap_or(RunVerdict::Pass)))
+            .chain(doubts.into_iter().map(|it| (RunVerdict::Unknown, it)));
+        let worst = all.reduce(|worst, next| if next.0 > worst.0 { next } else { worst });
+        worst.unwrap_or_else(|| {
+            let present = self.bugs.iter().filter(|it| it.is_present).count() as u64;
+            let reason = match (present, fail_on) {
+                (0, _) => "no bug was seen".to_owned(),
+                (_, FailOn::New) => format!("this build has {}, but none is new", plural(present, "bug")),
+                _ => format!("this build has only {}", plural(present, "known issue")),
+            };
+            (RunVerdict::Pass, reason)
+        })
     }
 
     /// Whether a unit has shown one of the bugs.

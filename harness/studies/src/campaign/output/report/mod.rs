@@ -19,10 +19,13 @@ use crate::campaign::output::summary::Findings;
 use crate::campaign::planning::partition::Partition;
 use crate::campaign::storage::database::Nights;
 use crate::campaign::storage::directory::CampaignFolder;
+use crate::campaign::storage::event::Event;
 use crate::campaign::storage::results::Night;
 use crate::campaign::storage::setup::Setup;
 use crate::campaign::tracking::known_issues::KnownIssues;
-use crate::campaign::tracking::{Bug, Event, Ledger, State};
+use crate::campaign::tracking::known_issues::date_of;
+use crate::campaign::tracking::signature_history::Sighting;
+use crate::campaign::tracking::{Bug, Ledger, State};
 use crate::failure::Result;
 
 /// Everything that is reported about a nightly run, in any format.
@@ -157,7 +160,7 @@ impl Report {
             let name = &night.plan.header.night;
             events = file.events(&header.campaign, name)?;
             ledger.add(night, &events);
-            let verdict = |bug: &Bug| match bug.tonight.is_build_bad {
+            let verdict = |bug: &Bug| match bug.tonight.is_present() {
                 true => bug.identity.symptom.verdict(),
                 false if is_undecided(bug, night, &events) => RunVerdict::Unknown,
                 false => RunVerdict::Pass,
@@ -208,38 +211,41 @@ impl Report {
             }
         }
         let entry = |bug: &Bug| {
-            let mut entry = Entry::new(bug, night, baseline, directories);
-            entry.targets = ledger.targets_of(bug);
-            entry.names_targets = ledger.has_several_targets(&bug.system);
+            let mut entry = Entry::new((ledger, bug), night, baseline, directories);
             entry.is_undecided = is_undecided(bug, &self.findings.night, events);
             entry
         };
         self.bugs = ledger.bugs.iter().map(entry).collect();
         for issue in &known.0 {
-            let (id, entry) = (&issue.id, self.bugs.iter_mut().find(|it| it.id == issue.id));
-            self.notes.push(match (entry, &issue.expires) {
-                (None, _) => {
-                    format!("the known issue {id} is not a bug of this campaign; correct or remove its entry")
-                }
-                (Some(entry), _) if !entry.is_open() => {
-                    format!("the known issue {id} is no longer open; remove its entry")
-                }
-                (Some(entry), Some(date)) if issue.has_expired(night) => {
+            let (id, Some(at)) = (&issue.id, ledger.position(&issue.id)) else {
+                let id = &issue.id;
+                self.notes.push(format!(
+                    "the known issue {id} is not a bug of this campaign; correct or remove its entry"
+                ));
+                continue;
+            };
+            let (entry, worsened) = (&mut self.bugs[at], ledger.bugs[at].worsened.as_deref());
+            self.notes.push(match (&issue.expires, worsened.filter(|it| !issue.covers(it))) {
+                _ if !entry.is_open() => format!("the known issue {id} is no longer open; remove its entry"),
+                (Some(date), _) if issue.has_expired(night) => {
                     entry.has_expired = true;
-                    format!("the known issue {id} expired on {date}; fix the bug, or renew its entry")
+                    format!("the known issue {id} expired on {date}; fix the bug, or change `expires`")
                 }
-                (Some(entry), _) => {
+                (_, Some(worsened)) => {
+                    entry.has_expired = true;
+                    let date = date_of(worsened);
+                    format!(
+                        "the known issue {id} does not cover that its bug regressed or spread on {date}; fix the bug, or add \
+                         `renewed = {date}` to its entry"
+                    )
+                }
+                _ => {
                     entry.acknowledged = Some(issue.clone());
                     continue;
                 }
             });
         }
         self.bugs.sort_by_key(Entry::rank);
-        if self.bugs.iter().any(|bug| bug.is_present && !bug.is_news) {
-            let note = "another bug with the symptom and the faults of a known one is not reported as new";
-            self.notes.push(note.to_owned());
-        }
-
         for bug in ledger.bugs.iter().filter(|bug| !bug.is_open()) {
             let problem = bug
                 .tonight
@@ -312,6 +318,11 @@ impl Report {
         self.bugs.iter().filter(|it| it.is_open() || it.is_newly_fixed)
     }
 
+    /// Whether no bug stands for a signature, as for mutants and unconfirmed findings.
+    pub(crate) fn needs_signature(&self, it: &Sighting) -> bool {
+        it.planted || it.signature.is_unconfirmed() || self.bugs.is_empty()
+    }
+
     /// The word for the state of a bug.
     pub(crate) fn state_of(&self, bug: &Entry) -> &'static str {
         if self.has_history {
@@ -319,6 +330,27 @@ impl Report {
         } else {
             "found"
         }
+    }
+
+    /// The same for people, which sets apart the bugs that this build has not shown.
+    pub(crate) fn label_of(&self, bug: &Entry) -> &'static str {
+        if bug.is_unseen() {
+            "not seen"
+        } else {
+            self.state_of(bug)
+        }
+    }
+
+    /// The campaign and its nightly run, and that it injected no fault if so.
+    pub(crate) fn title(&self) -> String {
+        let plan = &self.findings.night.plan;
+        let has_faults =
+            plan.units.is_empty() || plan.units.iter().any(|it| it.is_search || !it.nemesis.is_empty());
+        let scope = if has_faults { "" } else { " without faults" };
+        format!(
+            "{}{scope}, campaign run {}",
+            plan.header.campaign, plan.header.night
+        )
     }
 
     /// The tested builds, a line each.
@@ -376,7 +408,7 @@ impl Report {
 
 /// Whether a bug is open, and a nightly run should have shown that it is present or fixed, but did neither.
 fn is_undecided(bug: &Bug, night: &Night, events: &[Event]) -> bool {
-    bug.is_open() && !bug.tonight.is_build_bad && is_tracked(bug, night, events)
+    bug.is_open() && !bug.tonight.is_present() && is_tracked(bug, night, events)
 }
 
 /// Whether a nightly run should have replayed a bug.

@@ -5,7 +5,8 @@ use rusqlite::{Connection, Transaction, params};
 use super::{Nights, failure};
 use crate::campaign::planning::plan::Header;
 use crate::campaign::storage::directory::CampaignFolder;
-use crate::campaign::tracking::{Event, Ledger};
+use crate::campaign::storage::event::Event;
+use crate::campaign::tracking::Ledger;
 use crate::failure::{Failure, Result};
 
 /// The table, since version 3.
@@ -24,12 +25,8 @@ pub(super) fn merge(
     directory: &CampaignFolder,
 ) -> Result<()> {
     let (campaign, night) = (&header.campaign, &header.night);
-    let insert = transaction.prepare_cached("INSERT OR IGNORE INTO event VALUES (?1, ?2, ?3, ?4)");
-    let mut insert = insert.map_err(|error| failure(name, &error))?;
-    for (hash, text) in Event::all(directory)?.iter().map(Event::encode) {
-        insert
-            .execute(params![campaign, night, hash, text])
-            .map_err(|error| failure(name, &error))?;
+    for event in Event::all(directory)? {
+        insert(transaction, name, header, &event)?;
     }
     if Event::builds(&read(transaction, name, campaign, night)?).count() <= 1 {
         return Ok(());
@@ -39,6 +36,14 @@ pub(super) fn merge(
          programs and the same label, or plan one of them with another --night",
         directory.path().display()
     )))
+}
+
+fn insert(connection: &Connection, name: &str, header: &Header, event: &Event) -> Result<()> {
+    let (hash, text) = event.encode();
+    let statement = connection.prepare_cached("INSERT OR IGNORE INTO event VALUES (?1, ?2, ?3, ?4)");
+    let inserted =
+        statement.and_then(|mut it| it.execute(params![header.campaign, header.night, hash, text]));
+    inserted.map(drop).map_err(|error| failure(name, &error))
 }
 
 fn read(connection: &Connection, name: &str, campaign: &str, night: &str) -> Result<Vec<Event>> {
@@ -62,6 +67,11 @@ impl Nights {
             ..3 => Ok(Vec::new()),
             _ => read(&self.connection, &self.name, campaign, night),
         }
+    }
+
+    /// Adds an event that no directory has to a nightly run.
+    pub(crate) fn add_event(&self, header: &Header, event: &Event) -> Result<()> {
+        insert(&self.connection, &self.name, header, event)
     }
 
     /// The bugs after all nightly runs whose labels sort before `end`.

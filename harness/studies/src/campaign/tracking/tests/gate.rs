@@ -3,7 +3,7 @@
 use splitbrain_reports::assessment::{Gap, Limit};
 
 use super::*;
-use crate::campaign::tracking::tonight::hidden_gap;
+use crate::campaign::execution::tracker::hidden_gap;
 use crate::samples;
 
 #[test]
@@ -13,7 +13,7 @@ fn a_test_that_passed_on_the_previous_build_and_now_fails_is_news() {
         .on("next")
         .fail(2, &Symptom::Updates, "kill")
         .expect(&[State::Open], Exit::Violation);
-    assert!(story.report("").text(200).contains("now also fails"));
+    assert!(story.report("").text(200).contains("It has spread to: "));
     story
         .on("next")
         .fail(2, &Symptom::Updates, "kill")
@@ -40,11 +40,43 @@ fn a_known_issue_passes_every_gate_until_it_expires_or_is_fixed() {
     );
     story.on("fix").replay(Replay::Clean);
     assert!(story.report(&file).notes[0].contains("is no longer open"));
-    let file = file.replace("2026-01-02", "2026-12-31");
-    for exit in [Exit::Violation, Exit::Pass] {
+}
+
+#[test]
+fn an_acknowledgement_covers_a_regression_only_after_its_renewal() {
+    let mut story = with_loss(4, 4);
+    story.on("fix").replay(Replay::Clean);
+    for _ in 0..2 {
         story.on("revert").replay(Replay::Failed);
-        assert_eq!(story.report(&file).exit(FailOn::New).unwrap(), exit);
+        let report = story.report(&story.acknowledgement("renewed = 2026-01-03"));
+        assert!(report.notes[0].contains("add `renewed = 2026-01-04`"));
+        for gate in [FailOn::New, FailOn::Violation] {
+            assert_eq!(report.exit(gate).unwrap(), Exit::Violation);
+        }
     }
+    let report = story.report(&story.acknowledgement("renewed = 2026-01-04"));
+    assert_eq!(
+        report.gate_sentence(FailOn::Violation),
+        "The gate passed: this build has only 1 known issue."
+    );
+}
+
+#[test]
+fn a_bug_that_returns_before_its_fix_was_recognized_fails_the_gate_for_new_bugs() {
+    let mut story = with_loss(1, 12);
+    story.on("fix").expect(&[State::Open], Exit::Pass);
+    story
+        .on("revert")
+        .fail(0, &Symptom::Updates, "kill")
+        .expect(&[State::Open], Exit::Violation);
+
+    // If a replay has shown the bug on the previous build, the pass of its test was chance.
+    let mut story = with_loss(1, 12);
+    story.on("next").replay(Replay::Failed);
+    story
+        .on("later")
+        .fail(0, &Symptom::Updates, "kill")
+        .expect(&[State::Open], Exit::Pass);
 }
 
 #[test]
@@ -132,45 +164,6 @@ fn a_crash_is_not_called_a_harness_error_unless_there_is_one() {
 }
 
 #[test]
-fn a_bug_that_returns_to_one_of_its_read_modes_is_news() {
-    let stale = |story: &mut Story, (build, tested): (&str, &str), read_modes: &[&str]| {
-        let symptoms = Vec::from_iter(read_modes.iter().map(|mode| Symptom::StaleReads {
-            subject: (*mode).to_owned(),
-            rule: "linearizable".to_owned(),
-        }));
-        story.on(build);
-        for place in [0, 2] {
-            let (_, events) = story.fail(place, &symptoms[0], "kill").nights.last_mut().unwrap();
-            let Some(Event::Found(found)) = events.last_mut() else {
-                panic!()
-            };
-            let occurrence = |symptom: &Symptom| Occurrence {
-                symptom: symptom.clone(),
-                companions: symptoms.iter().filter(|it| *it != symptom).cloned().collect(),
-                ..found.occurrences[0].clone()
-            };
-            found.occurrences = symptoms.iter().map(occurrence).collect();
-            found.reproducer.arguments = vec![format!("--read-mode={tested}")];
-        }
-    };
-    let both = "lease,read-index";
-    for (partial_fix, exit) in [
-        (("a", both), Exit::Pass),
-        (("b", "read-index"), Exit::Pass),
-        (("b", both), Exit::Violation),
-    ] {
-        let mut story = Story::default();
-        stale(&mut story, ("a", both), &["lease", "read-index"]);
-        stale(&mut story, partial_fix, &["read-index"]);
-        story.expect(&[State::Open], Exit::Pass);
-        stale(&mut story, ("c", both), &["lease", "read-index"]);
-        story.expect(&[State::Open], exit);
-        stale(&mut story, ("d", both), &["lease", "read-index"]);
-        story.expect(&[State::Open], Exit::Pass);
-    }
-}
-
-#[test]
 fn the_spread_of_a_bug_in_an_abandoned_night_is_news_on_the_next() {
     let mut story = with_loss(4, 4);
     story.on("next").fail(2, &Symptom::Updates, "kill").nights[2]
@@ -243,27 +236,6 @@ fn a_known_issue_does_not_hide_that_its_runs_lack_evidence() {
             .iter()
             .any(|it| it.ends_with("no read succeeded"))
     );
-}
-
-#[test]
-fn a_bug_spreads_to_a_test_that_failed_only_an_assertion_unless_that_lacked_evidence() {
-    let assertion = samples::findings().remove(1);
-    for (has_gap, exit) in [(false, Exit::Violation), (true, Exit::Pass)] {
-        let mut story = Story::default();
-        story
-            .on("a")
-            .fail(0, &Symptom::Updates, "kill")
-            .shrink("kill", 4, 4);
-        let (night, events) = &mut story.fail(2, &Symptom::of_finding(&assertion), "kill").nights[0];
-        let record = synthetic::record_of(&night.plan, &samples::run(std::slice::from_ref(&assertion)));
-        night.records[2].as_mut().unwrap().signatures = record.signatures;
-        let (unit, detail) = (night.plan.units[2].id.clone(), String::new());
-        events.extend(has_gap.then_some(Event::Gap { unit, detail }));
-        story
-            .on("b")
-            .fail(2, &Symptom::Updates, "kill")
-            .expect(&[State::Open, State::Open], exit);
-    }
 }
 
 #[test]

@@ -5,25 +5,68 @@ use splitbrain_reports::assessment::FindingKind;
 use super::*;
 use crate::samples;
 
+fn stale() -> Symptom {
+    Symptom::StaleReads {
+        subject: "log".to_owned(),
+        rule: "linearizable".to_owned(),
+    }
+}
+
 #[test]
-fn the_same_symptom_after_another_fault_is_new_until_shrinking_shows_otherwise() {
+fn one_symptom_of_one_build_is_one_bug_with_all_its_faults() {
     let mut story = with_loss(4, 4);
-    story
-        .on("bad")
-        .fail(2, &Symptom::Updates, "kill")
-        .expect(&[State::Open], Exit::Pass);
-    story.on("bad").fail(2, &Symptom::Updates, "partition");
-    story.expect(&[State::Open, State::New], Exit::Violation);
-    story.shrink("kill", 4, 4).expect(&[State::Open], Exit::Pass);
-    story
-        .on("bad")
-        .fail(2, &Symptom::Updates, "partition")
-        .expect(&[State::Open], Exit::Pass);
+    story.on("bad").fail(1, &Symptom::Updates, "partition");
+    story.expect(&[State::Open], Exit::Pass);
+    assert_eq!(story.report("").bugs[0].faults, faults("kill partition"));
+    story.fail(2, &Symptom::Updates, "");
+    assert!(story.report("").bugs[0].faults.is_empty());
+}
+
+#[test]
+fn on_a_later_build_a_symptom_is_new_where_the_earlier_builds_passed() {
+    for (place, suspects) in [(1, "partition"), (2, "")] {
+        let mut story = with_loss(4, 4);
+        let known = story.acknowledgement("");
+        story.on("next").fail(0, &Symptom::Updates, "kill");
+        assert_eq!(story.report(&known).exit(FailOn::Violation).unwrap(), Exit::Pass);
+        story.fail(place, &Symptom::Updates, suspects);
+        story.expect(&[State::Open, State::New], Exit::Violation);
+        assert_eq!(
+            story.report(&known).exit(FailOn::Violation).unwrap(),
+            Exit::Violation
+        );
+    }
+}
+
+#[test]
+fn on_a_later_build_a_symptom_is_new_if_the_old_reproducer_is_clean() {
+    let mut story = with_loss(4, 4);
+    story.on("next").fail(0, &Symptom::Updates, "kill");
+    story.expect(&[State::Open], Exit::Pass);
+    assert_eq!(story.replay(Replay::Clean), 4);
+    story.expect(&[State::Fixed, State::New], Exit::Violation);
+
+    // A reproducer that seldom fails proves nothing.
+    let mut story = with_loss(1, 4);
     story
         .on("next")
-        .fail(2, &Symptom::Updates, "partition")
-        .shrink("partition", 4, 4);
-    story.expect(&[State::Open, State::New], Exit::Violation);
+        .fail(0, &Symptom::Updates, "kill")
+        .replay(Replay::Clean);
+    story.expect(&[State::Open], Exit::Pass);
+}
+
+#[test]
+fn a_crash_is_one_bug_whatever_its_faults_and_its_reproducer() {
+    let (mut story, panic) = (Story::default(), crash("exited with status 2: panic: a"));
+    story.on("a").fail(0, &panic, "kill").shrink("kill", 4, 4);
+    story.on("b").fail(1, &panic, "partition").replay(Replay::Clean);
+    story.expect(&[State::Open], Exit::Host);
+    story.fail(0, &crash("exited with status 2: panic: b"), "kill");
+    story.expect(&[State::Open, State::New], Exit::Host);
+
+    let mut other = Story::default();
+    other.on("x").fail(1, &panic, "partition");
+    assert_eq!(other.ledger_of(1).bugs[0].id, story.ledger_of(1).bugs[0].id);
 }
 
 #[test]
@@ -40,102 +83,88 @@ fn every_kind_of_finding_is_a_bug_beside_a_known_one() {
             if is_violation { Exit::Violation } else { Exit::Host },
         );
     }
-    let mut story = Story::default();
-    story
-        .on("a")
-        .fail(0, &crash("panicked: a"), "")
-        .on("a")
-        .fail(0, &crash("panicked: a"), "");
-    story.expect(&[State::Open], Exit::Pass);
-    story
-        .fail(1, &crash("panicked: b"), "")
-        .expect(&[State::Open, State::New], Exit::Host);
 }
 
 #[test]
-fn shrinking_a_known_bug_later_corrects_its_faults() {
-    let mut story = Story::default();
-    story.on("a").fail(2, &Symptom::Updates, "kill partition");
-    story
-        .on("a")
-        .fail(2, &Symptom::Updates, "partition")
-        .shrink("kill", 4, 4)
-        .expect(&[State::Open], Exit::Pass);
-    assert_eq!(story.report("").bugs[0].faults, faults("kill"));
-}
-
-#[test]
-fn on_its_first_build_a_bug_that_was_not_shrunk_may_need_any_of_its_suspects() {
-    let mut story = Story::default();
-    story.on("a").fail(2, &Symptom::Updates, "kill partition");
-    story
-        .on("a")
-        .fail(1, &Symptom::Updates, "partition")
-        .expect(&[State::Open], Exit::Pass);
-    story
-        .on("b")
-        .fail(0, &Symptom::Updates, "kill")
-        .expect(&[State::Open, State::New], Exit::Violation);
-}
-
-#[test]
-fn the_anomalies_of_one_claim_are_one_bug_only_if_its_first_build_showed_them() {
-    let anomaly = |name: &str| {
-        let mut finding = Finding::new(FindingKind::Violation, "log", "serializable", "");
-        finding.anomaly = Some(name.to_owned());
-        Symptom::of_finding(&finding)
-    };
-    let mut story = Story::default();
-    story.on("a").fail(0, &anomaly("G2-item"), "kill");
-    for build in ["a", "b"] {
-        story
-            .on(build)
-            .fail(0, &anomaly("G-single"), "kill")
-            .expect(&[State::Open], Exit::Pass);
-    }
-    story
-        .on("b")
-        .fail(0, &anomaly("G0"), "kill")
-        .expect(&[State::Open, State::New], Exit::Violation);
-}
-
-#[test]
-fn a_test_loses_only_the_faults_of_its_bugs() {
-    let mut test = Reproducer::of_unit(&Story::default().on("a").nights[0].0.plan.units[0]);
-    test.arguments = [
-        "--nemesis=kill:one,pause,kill:all",
-        "--fault-weights=kill=3",
-        "--seed=1",
-    ]
-    .map(str::to_owned)
-    .into();
-    assert_eq!(
-        test.without(&faults("kill")).unwrap().arguments,
-        ["--nemesis=pause", "--seed=1"]
-    );
-    assert!(
-        ["", "loss", "kill pause"]
-            .iter()
-            .all(|it| test.without(&faults(it)).is_none())
-    );
-}
-
-#[test]
-fn a_bug_that_its_first_build_also_shows_without_faults_stays_one_entry() {
+fn violations_are_one_bug_only_if_they_begin_in_the_same_build() {
     let mut story = with_loss(4, 4);
     story
-        .on("bad")
-        .fail(1, &Symptom::Updates, "")
-        .expect(&[State::Open], Exit::Pass);
-    let bug = story.ledger_of(3).bugs.remove(0);
-    assert!(bug.identity.faults.is_empty() && bug.needs_investigation());
+        .fail(1, &stale(), "partition")
+        .expect(&[State::New], Exit::Violation);
     story
         .on("next")
-        .fail(0, &Symptom::Updates, "kill")
+        .fail(1, &stale(), "partition")
         .expect(&[State::Open], Exit::Pass);
-    story.shrink("kill", 4, 4).expect(&[State::Open], Exit::Pass);
-    with_loss(4, 4)
+
+    let mut story = with_loss(4, 4);
+    story.on("next").fail(0, &stale(), "kill");
+    story.expect(&[State::Open, State::New], Exit::Violation);
+}
+
+#[test]
+fn an_acknowledgement_does_not_cover_an_anomaly_that_its_report_lacked() {
+    let mut story = with_loss(4, 4);
+    let known = story.acknowledgement("");
+    story
+        .on("bad")
+        .fail(0, &stale(), "kill")
+        .expect(&[State::Open], Exit::Violation);
+    assert_eq!(
+        story.on("bad").report(&known).exit(FailOn::Violation).unwrap(),
+        Exit::Violation
+    );
+}
+
+#[test]
+fn a_duplicate_and_its_id_become_a_part_of_the_original() {
+    let mut story = with_loss(4, 4);
+    story.on("next").fail(0, &stale(), "kill");
+    let [original, duplicate] = [0, 1].map(|at| story.ledger_of(3).bugs[at].id.clone());
+    story.close(&duplicate, Some(&original));
+    story
+        .on("later")
+        .fail(0, &stale(), "kill")
+        .expect(&[State::Open], Exit::Pass);
+    let known = format!("[[issue]]\nid = '{duplicate}'\nlink = 'T-1'");
+    assert_eq!(story.report(&known).exit(FailOn::Violation).unwrap(), Exit::Pass);
+}
+
+#[test]
+fn the_ids_that_depended_on_faults_name_the_one_bug() {
+    let (mut story, panic) = (Story::default(), crash("exited with status 2: panic: a"));
+    story.on("a").fail(0, &panic, "kill").fail(1, &panic, "partition");
+    story.nights[0].1.retain(|it| *it != Event::IdentityBySymptom);
+    story
+        .on("b")
+        .fail(0, &panic, "kill")
+        .expect(&[State::Open], Exit::Pass);
+    for fault in ["kill", "partition"] {
+        let id = Bug::id_of(&serde_json::to_string(&("raft", &panic, [fault])).unwrap());
+        let report = story.report(&format!("[[issue]]\nid = '{id}'\nlink = 'T-1'"));
+        assert_eq!(report.exit(FailOn::Violation).unwrap(), Exit::Pass);
+    }
+}
+
+#[test]
+fn violations_that_one_test_shows_in_turn_are_one_bug_until_the_first_is_fixed() {
+    let mut story = with_loss(4, 4);
+    let (_, events) = story
         .on("next")
-        .fail(1, &Symptom::Updates, "")
-        .expect(&[State::Open, State::New], Exit::Violation);
+        .fail(0, &stale(), "kill")
+        .shrink("kill", 1, 1)
+        .nights
+        .last_mut()
+        .unwrap();
+    let Some(Event::Investigated(it)) = events.last_mut() else {
+        panic!()
+    };
+    it.alternates.push(Occurrence::new(
+        Symptom::Updates,
+        "",
+        faults("kill"),
+        faults("kill"),
+    ));
+    story.expect(&[State::Open], Exit::Violation);
+    story.on("fix").fail(0, &stale(), "kill").replay(Replay::Clean);
+    story.expect(&[State::Fixed, State::New], Exit::Violation);
 }

@@ -9,16 +9,16 @@ use serde_json::json;
 use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::RunVerdict;
 
-use super::event::{Event, Found, Investigated, Replayed};
-use super::replay::next_replay;
 use super::reproducer::Reproducer;
-use super::{Ledger, State};
-use crate::bugs::{FailureRate, Faults, Occurrence, Replay, Symptom};
+use super::{Bug, Ledger, State};
+use crate::bugs::{Checks, FailureRate, Faults, Occurrence, Replay, Symptom};
 use crate::campaign::execution::builds::{Builds, Target};
+use crate::campaign::execution::replay::next_replay;
 use crate::campaign::output::report::{Directories, Report};
 use crate::campaign::output::summary::{FailOn, Findings};
 use crate::campaign::planning::file::CampaignFile;
-use crate::campaign::planning::plan::Plan;
+use crate::campaign::planning::plan::{Plan, Unit};
+use crate::campaign::storage::event::{CleanRuns, Event, Found, Investigated, Replayed};
 use crate::campaign::storage::results::Night;
 use crate::campaign::synthetic;
 use crate::campaign::tracking::known_issues::KnownIssues;
@@ -41,6 +41,19 @@ fn crash(message: &str) -> Symptom {
     Symptom::of_finding(&Finding::crash("n1", Some(message.to_owned()), ""))
 }
 
+fn clean_run(unit: &Unit) -> Event {
+    let checks = Checks {
+        faults: unit.nemesis.iter().cloned().collect(),
+        claims: [("log".to_owned(), "linearizable".to_owned())].into(),
+        ..Checks::default()
+    };
+    Event::Clean(CleanRuns {
+        unit: unit.id.clone(),
+        seed: unit.seed,
+        runs: vec![(checks, 1)],
+    })
+}
+
 impl Story {
     /// Begins a nightly run with this build. Without one, an earlier release runs it.
     fn night(&mut self, build: Option<&str>) -> &mut Self {
@@ -49,8 +62,12 @@ impl Story {
         let pass = |unit| Some(synthetic::record(&plan, unit, RunVerdict::Pass, ""));
         let records = plan.units.iter().map(pass).collect();
         let builds = build.map(|label| Event::Builds(Builds::identify(&plan, Some(label))));
-        let events = builds.into_iter().flat_map(|builds| [builds, Event::Tracking]);
-        self.nights.push((Night { plan, records }, events.collect()));
+        let events = builds
+            .into_iter()
+            .flat_map(|builds| [builds, Event::Tracking, Event::IdentityBySymptom]);
+        let clean = plan.units.iter().filter(|_| build.is_some()).map(clean_run);
+        let events = events.chain(clean).collect();
+        self.nights.push((Night { plan, records }, events));
         self
     }
 
@@ -72,7 +89,7 @@ impl Story {
             builds.insert(Target::of(unit).key(), json!(["raft", {"label": build}]));
         }
         let builds = serde_json::from_value(json!({"label": null, "targets": builds, "timed": []})).unwrap();
-        events.extend([Event::Builds(builds), Event::Tracking]);
+        events.extend([Event::Builds(builds), Event::Tracking, Event::IdentityBySymptom]);
         self
     }
 
@@ -83,6 +100,7 @@ impl Story {
         night.records[place] = Some(synthetic::record(&night.plan, unit, RunVerdict::Violation, "a"));
         night.records[place].as_mut().unwrap().verdict = symptom.verdict();
         if !events.is_empty() {
+            events.retain(|it| *it != clean_run(unit));
             let preceding = unit
                 .nemesis
                 .iter()
@@ -93,9 +111,10 @@ impl Story {
             events.push(Event::Found(Found {
                 system: unit.subject(),
                 unit: Some(unit.id.clone()),
-                run: Some(events.len().to_string().into()),
+                run: Some(format!("{place} {symptom}").into()),
                 occurrences: vec![occurrence],
                 reproducer: Reproducer::of_unit(unit),
+                replayed: None,
             }));
         }
         self
@@ -110,6 +129,8 @@ impl Story {
         found.reproducer.rate = FailureRate { failed, runs };
         events.push(Event::Investigated(Investigated {
             location: None,
+            example: None,
+            alternates: Vec::new(),
             run: found.run.unwrap(),
             symptom: found.occurrences.remove(0).symptom,
             shrunk: Some((faults(needs), "shrunk".into())),
@@ -128,7 +149,7 @@ impl Story {
         let was_open = self.ledger_of(self.nights.len() - 1).bugs[0].is_open();
         for nonce in 0.. {
             let ledger = self.ledger_of(self.nights.len());
-            let Some((target, reproducer)) = next_replay(&ledger.bugs[0], was_open) else {
+            let Some((target, reproducer)) = next_replay(&ledger.bugs[0], was_open, &[]) else {
                 return nonce;
             };
             let target = ledger.targets.target(target).key();
@@ -145,6 +166,21 @@ impl Story {
             }));
         }
         unreachable!()
+    }
+
+    fn close(&mut self, bug: &str, duplicate_of: Option<&str>) -> &mut Self {
+        self.nights.last_mut().unwrap().1.push(Event::Closed {
+            number: 0,
+            bug: bug.to_owned(),
+            duplicate_of: duplicate_of.map(str::to_owned),
+        });
+        self
+    }
+
+    /// A file of known issues with the first bug, and these further keys.
+    fn acknowledgement(&self, keys: &str) -> String {
+        let id = self.ledger_of(self.nights.len()).bugs.remove(0).id;
+        format!("[[issue]]\nid = '{id}'\nlink = 'T-1'\n{keys}")
     }
 
     fn ledger_of(&self, nights: usize) -> Ledger {

@@ -6,14 +6,26 @@ use super::*;
 fn a_bug_is_fixed_only_on_another_build_and_regresses_at_once() {
     let mut story = with_loss(4, 4);
     story.expect(&[State::New], Exit::Violation);
-    let bug = story.report("").bugs.remove(0);
-    assert_eq!(bug.last_good_build.unwrap().label.as_deref(), Some("good"));
-    assert_eq!(story.on("fix").replay(Replay::Clean), 4);
+    assert_eq!(story.on("fix").replay(Replay::Clean), 2);
     story.expect(&[State::Fixed], Exit::Pass);
-    assert!(story.report("").text(200).contains("Fixed after 4 clean replays"));
+    assert!(
+        story
+            .report("")
+            .text(200)
+            .contains("Fixed after 2 clean replays and 2 other clean runs")
+    );
     assert_eq!(story.on("later").replay(Replay::Clean), 1);
     assert_eq!(story.on("revert").replay(Replay::Failed), 1);
     story.expect(&[State::Regressed], Exit::Violation);
+    assert_eq!(
+        story.ledger_of(5).bugs[0]
+            .last_good_build
+            .clone()
+            .unwrap()
+            .label
+            .unwrap(),
+        "fix"
+    );
     for _ in 0..5 {
         story.on("revert").replay(Replay::Clean);
         story.expect(&[State::Open], Exit::Pass);
@@ -30,13 +42,81 @@ fn returning_to_a_build_that_had_a_bug_is_a_regression() {
 
 #[test]
 fn the_clean_replays_of_a_rare_bug_add_up_over_nights() {
-    let mut story = with_loss(1, 8);
+    let mut story = with_loss(1, 12);
     assert_eq!(story.on("a").replay(Replay::Clean), 30);
     story.expect(&[State::Open], Exit::Pass);
-    assert_eq!(story.report("").exit(FailOn::Violation).unwrap(), Exit::Unknown);
+    let report = story.report("");
+    assert_eq!(report.exit(FailOn::Violation).unwrap(), Exit::Unknown);
+    assert!(report.text(200).contains("? not seen "));
     story.on("b").replay(Replay::Clean);
-    story.on("c").replay(Replay::Clean);
     story.expect(&[State::Fixed], Exit::Pass);
+}
+
+#[test]
+fn planned_runs_with_the_faults_of_a_bug_count_toward_its_fix() {
+    for (has_its_fault, state) in [(true, State::Fixed), (false, State::Open)] {
+        let mut story = with_loss(4, 4);
+        for build in ["a", "b", "c", "d"] {
+            let (night, events) = story.on(build).nights.last_mut().unwrap();
+            let with_kills = [0, 2].map(|at| clean_run(&night.plan.units[at]));
+            events.retain(|it| has_its_fault || !with_kills.contains(it));
+        }
+        story.expect(&[state], Exit::Pass);
+    }
+}
+
+#[test]
+fn a_failed_start_is_fixed_by_a_successful_one_even_on_its_build() {
+    let mut story = Story::default();
+    story.on("a");
+    for place in 0..3 {
+        let (_, events) = story
+            .fail(place, &crash("exited with status 2"), "")
+            .nights
+            .last_mut()
+            .unwrap();
+        let Some(Event::Found(found)) = events.last_mut() else {
+            panic!()
+        };
+        found.occurrences[0].is_failed_start = true;
+    }
+    story.expect(&[State::New], Exit::Host);
+    story.on("a").expect(&[State::Fixed], Exit::Pass);
+}
+
+#[test]
+fn a_closed_bug_is_not_replayed_and_regresses_when_it_is_seen() {
+    let mut story = with_loss(4, 4);
+    let id = story.ledger_of(2).bugs.remove(0).id;
+    assert_eq!(story.close(&id, None).on("bad").replay(Replay::Clean), 0);
+    story.expect(&[State::Closed], Exit::Pass);
+    assert_eq!(story.report("").exit(FailOn::Unknown).unwrap(), Exit::Pass);
+    story.on("bad").fail(0, &Symptom::Updates, "kill");
+    story.expect(&[State::Regressed], Exit::Violation);
+}
+
+#[test]
+fn a_build_is_good_only_with_enough_runs_for_the_failure_rate() {
+    let good = |failed| {
+        let mut story = Story::default();
+        for build in ["a", "b", "c", "d"] {
+            story.on(build);
+        }
+        story
+            .on("bad")
+            .fail(0, &Symptom::Updates, "kill")
+            .shrink("kill", failed, 8);
+        story
+            .ledger_of(5)
+            .bugs
+            .remove(0)
+            .last_good_build
+            .and_then(|it| it.label)
+    };
+    assert_eq!(
+        [8, 4, 1].map(good),
+        [Some("d".to_owned()), Some("b".to_owned()), None]
+    );
 }
 
 #[test]
@@ -66,29 +146,14 @@ fn the_failures_of_an_earlier_release_become_bugs() {
     story
         .on("a")
         .fail(0, &stale, "kill")
-        .expect(&[State::Open, State::Quiet], Exit::Pass);
+        .expect(&[State::Open], Exit::Pass);
+    let mut story = Story::default();
+    story.night(None).fail(0, &stale, "");
     story
-        .on("b")
-        .fail(1, &stale, "partition")
-        .expect(&[State::Open, State::Regressed], Exit::Violation);
-}
-
-#[test]
-fn a_bug_that_only_a_repetition_shows_can_be_bisected_from_the_previous_build() {
-    let mut story = with_loss(4, 4);
-    let (_, events) = story
-        .on("next")
-        .fail(0, &crash("panicked: a"), "kill")
-        .nights
-        .last_mut()
-        .unwrap();
-    let Some(Event::Found(found)) = events.last_mut() else {
-        panic!()
-    };
-    found.unit = None;
-    let bug = story.ledger_of(3).bugs.remove(1);
-    assert_eq!(
-        (bug.last_good_build, bug.previous_build.unwrap().label.as_deref()),
-        (None, Some("bad"))
-    );
+        .night(None)
+        .night(None)
+        .night(None)
+        .expect(&[State::Quiet], Exit::Pass);
+    story.on("a").fail(1, &stale, "partition");
+    story.expect(&[State::Regressed], Exit::Violation);
 }

@@ -4,19 +4,18 @@ use super::*;
 use crate::campaign::tracking::TargetNames;
 
 #[test]
-fn the_symptom_of_a_known_bug_under_untested_settings_is_another_bug() {
-    let mut story = with_loss(4, 4);
-    for (state, exit) in [(State::New, Exit::Violation), (State::Open, Exit::Pass)] {
-        let (night, _) = story.on("bad").nights.last_mut().unwrap();
-        night.plan.units[2]
-            .arguments
-            .push("--option=election-timeout-ms=900".to_owned());
+fn an_acknowledgement_does_not_cover_other_settings() {
+    let mut story = with_two_settings();
+    let known = story.acknowledgement("");
+    for _ in 0..2 {
         story
-            .fail(2, &Symptom::Updates, "kill")
-            .expect(&[State::Open, state], exit);
+            .on_targets(&[("unsafe", "a"), ("safe", "a")])
+            .fail(1, &Symptom::Updates, "kill");
+        assert_eq!(
+            story.report(&known).exit(FailOn::Violation).unwrap(),
+            Exit::Violation
+        );
     }
-    let bugs = story.ledger_of(4).bugs;
-    assert!(bugs[0].id != bugs[1].id && (bugs[0].runs, bugs[1].runs) == (1, 2));
 }
 
 /// A bug on these units, of which the first tests `/1/lts` and the second `/1/dev`.
@@ -42,7 +41,7 @@ fn a_known_bug_fails_the_gate_once_on_another_target() {
     story
         .on_targets(&[("/1/lts", "l1"), ("/2/dev", "d2"), ("/2/fork", "f1")])
         .fail(2, &Symptom::Updates, "kill")
-        .expect(&[State::Open, State::New], Exit::Violation);
+        .expect(&[State::Open], Exit::Violation);
 }
 
 #[test]
@@ -144,24 +143,12 @@ fn a_reproducer_keeps_only_the_settings_that_its_target_lacks() {
 }
 
 #[test]
-fn a_known_bug_fails_the_gate_on_a_changed_target_that_has_never_passed() {
-    for (changed, exit) in [(("safe", "a"), Exit::Pass), (("safe", "b"), Exit::Violation)] {
-        let mut story = with_two_settings();
-        story.fail(1, &crash("panicked: a"), "");
-        story
-            .on_targets(&[("unsafe", "a"), changed])
-            .fail(1, &Symptom::Updates, "kill");
-        story.expect(&[State::Open, State::Open], exit);
-    }
-}
-
-#[test]
-fn a_changed_setting_inherits_neither_a_bug_nor_its_build() {
+fn a_changed_setting_does_not_inherit_the_build_of_a_bug() {
     let mut story = with_two_settings();
     story
         .on_targets(&[("durable", "a"), ("safe", "a")])
         .fail(0, &Symptom::Updates, "kill");
-    story.expect(&[State::Open, State::New], Exit::Violation);
+    story.expect(&[State::Open], Exit::Violation);
     let mut story = with_two_settings();
     story
         .on_targets(&[("durable", "a"), ("safe", "a")])
@@ -218,21 +205,4 @@ fn a_known_bug_fails_the_gate_once_if_a_replay_shows_it_on_a_new_target() {
         found.unit = None;
         story.expect(&[State::Open], exit);
     }
-}
-
-#[test]
-fn a_nightly_run_without_results_does_not_hide_that_a_build_changed() {
-    let mut story = with_two_settings();
-    story.fail(1, &crash("panicked: a"), "");
-    let (night, events) = story
-        .on_targets(&[("unsafe", "a"), ("safe", "a")])
-        .nights
-        .last_mut()
-        .unwrap();
-    night.records.fill(None);
-    events.clear();
-    story
-        .on_targets(&[("unsafe", "b"), ("safe", "b")])
-        .fail(1, &Symptom::Updates, "kill");
-    story.expect(&[State::Open, State::Open], Exit::Violation);
 }

@@ -1,58 +1,54 @@
-//! The tracker's part of a nightly run that is being executed.
+//! Records what the runs of a shard observe, as the events from which the state of the bugs is derived.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use splitbrain_reports::assessment::{FindingKind, Gap};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
-use super::bug::Bug;
-use super::event::{Event, Found};
-use super::ledger::Ledger;
-use super::reproducer::Reproducer;
-use super::unmasking::unmasked;
-use crate::bugs::Occurrence;
-use crate::campaign::execution::builds::{Builds, Target};
+use super::builds::{Builds, Target};
+use super::pool::Budget;
+use super::run::Execution;
+use crate::bugs::{Checks, Identity, Occurrence};
 use crate::campaign::output::formats::title;
 use crate::campaign::planning::partition::Partition;
 use crate::campaign::planning::plan::{Plan, Unit};
 use crate::campaign::storage::directory::CampaignFolder;
+use crate::campaign::storage::event::{CleanRuns, Event, Found};
 use crate::campaign::storage::results::Night;
 use crate::campaign::storage::setup::Setup;
+use crate::campaign::tracking::{Bug, Ledger, Reproducer};
+use crate::executor::Finished;
 use crate::executor::retention::{results_in, runs_below};
-use crate::executor::{Batches, Finished};
 use crate::exit::Exit;
 use crate::failure::Result;
-
-/// Replays and investigations may each take this share of the budget,
-const BUDGET_SHARE: f64 = 0.25;
-/// or this long if the campaign has none.
-const UNBUDGETED: Duration = Duration::from_secs(3600);
+use crate::store::compaction::Keep;
 
 /// Why the findings of a run belong to no build.
 pub(crate) const BUILD_CHANGED: &str = "in a run during which the build changed";
 
-/// Replays known bugs, records the findings of units, and investigates new bugs.
-pub(crate) struct Tonight<'a> {
+/// The state that all phases of a shard share.
+pub(super) struct Tracker<'a> {
     pub(super) directory: &'a CampaignFolder,
     pub(super) plan: &'a Plan,
-    pub(crate) builds: Builds,
+    pub(super) builds: Builds,
     /// The bugs before this nightly run.
     pub(super) known: Ledger,
-    /// How long the replays may take, and how long the investigations.
-    pub(crate) share: Duration,
-    /// The part of that which the bugs that this process has seen will need after its units.
-    pub(crate) reserved: Duration,
+    pub(super) partition: Partition,
+    pub(super) keep: Keep,
+    pub(super) budget: Budget,
+    /// Whether this process has seen a bug that needs time for an investigation.
+    pub(super) has_new_bug: bool,
 }
 
-impl<'a> Tonight<'a> {
-    pub(crate) fn new(
-        directory: &'a CampaignFolder,
-        plan: &'a Plan,
-        builds: Builds,
-        budget: Option<Duration>,
-    ) -> Result<Self> {
+impl<'a> Tracker<'a> {
+    /// Its budget is unlimited until the caller has determined how much was spent.
+    pub(super) fn new(directory: &'a CampaignFolder, plan: &'a Plan, options: &Execution) -> Result<Self> {
+        // A nightly run that an earlier release began keeps the IDs that it has reported.
+        if Builds::recorded(directory)?.is_none() {
+            Event::IdentityBySymptom.store(directory)?;
+        }
+        let builds = Builds::record(directory, plan, options.build.as_deref())?;
         let known = Setup::read(directory)?.ledger;
         if known.is_some() {
             Event::Tracking.store(directory)?;
@@ -62,8 +58,10 @@ impl<'a> Tonight<'a> {
             plan,
             builds,
             known: known.unwrap_or_default(),
-            share: budget.map_or(UNBUDGETED, |it| it.mul_f64(BUDGET_SHARE)),
-            reserved: Duration::ZERO,
+            partition: options.partition,
+            keep: options.keep,
+            budget: Budget::new(None, std::time::Duration::ZERO),
+            has_new_bug: false,
         })
     }
 
@@ -74,25 +72,32 @@ impl<'a> Tonight<'a> {
         Ok(ledger)
     }
 
-    /// The known bugs that a shard replays.
-    pub(super) fn bugs_of(&self, partition: Partition) -> impl Iterator<Item = &Bug> {
+    /// The known bugs that this shard replays.
+    pub(super) fn bugs_of_shard(&self) -> impl Iterator<Item = &Bug> {
         let bugs = (0..).zip(&self.known.bugs);
-        bugs.filter(move |(at, _)| partition.has(*at)).map(|(_, bug)| bug)
+        bugs.filter(|(at, _)| self.partition.has(*at)).map(|(_, bug)| bug)
     }
 
-    /// The time that the replays of a shard have taken, also before a restart.
-    pub(crate) fn time_of_replays(&self, partition: Partition) -> Result<Duration> {
-        let wall_ms = |event: Event| match event {
-            Event::Replayed(it) if self.bugs_of(partition).any(|bug| bug.id == it.bug) => it.wall_ms,
-            _ => 0,
-        };
-        Ok(Duration::from_millis(
-            Event::all(self.directory)?.into_iter().map(wall_ms).sum(),
-        ))
+    /// The open bugs of a system that have a reproducer, so that their findings need no time.
+    pub(super) fn measured_bugs(&self, system: &str) -> Result<Vec<Identity>> {
+        let bugs = self.ledger()?.bugs;
+        let measured = bugs
+            .iter()
+            .filter(|it| it.system == system && it.is_open() && !it.needs_reproducer());
+        Ok(measured.flat_map(Bug::identities).cloned().collect())
+    }
+
+    /// Records the runs of a unit that had no finding. Each part of a hunt has another `seed`.
+    pub(super) fn add_clean_runs(&self, unit: &Unit, seed: u64, runs: Vec<(Checks, u32)>) -> Result<()> {
+        if runs.is_empty() || unit.mutant.is_some() {
+            return Ok(());
+        }
+        let unit = unit.id.clone();
+        Event::Clean(CleanRuns { unit, seed, runs }).store(self.directory)
     }
 
     /// Records the limits and the bugs of a unit that has ended with these results.
-    pub(crate) fn add_unit(&mut self, unit: &Unit, results: &RunResults) -> Result<()> {
+    pub(super) fn add_unit(&mut self, unit: &Unit, results: &RunResults) -> Result<()> {
         if unit.mutant.is_some() {
             return Ok(());
         }
@@ -104,6 +109,9 @@ impl<'a> Tonight<'a> {
             let system = unit.system.clone();
             Event::Limit { system, limit }.store(self.directory)?;
         }
+        let is_complete = results.assessment.gaps.is_empty() && results.assessment.errors.is_empty();
+        let checks = Checks::of_clean_run(results).filter(|_| is_complete && !unit.is_search);
+        self.add_clean_runs(unit, unit.seed, Vec::from_iter(checks.map(|it| (it, 1))))?;
         if results.assessment.findings.is_empty() {
             return Ok(());
         }
@@ -121,7 +129,7 @@ impl<'a> Tonight<'a> {
     }
 
     /// Records the findings of a hunt that gets no record, with its results if it printed any.
-    pub(crate) fn add_unfinished_hunt(&mut self, unit: &Unit, results: Option<&RunResults>) -> Result<()> {
+    pub(super) fn add_unfinished_hunt(&mut self, unit: &Unit, results: Option<&RunResults>) -> Result<()> {
         let store = self.directory.store(unit);
         let findings = results.into_iter().flat_map(|it| &it.assessment.findings);
         for finding in findings.filter(|it| !it.confirmed) {
@@ -158,23 +166,28 @@ impl<'a> Tonight<'a> {
             true => Reproducer::of_run(run, &target)?,
             false => Reproducer::of_unit(unit),
         };
-        // A run without a time limit lasts as long as the system's failovers need.
-        reproducer.load_ms = reproducer.load_ms.max((results.load_seconds * 1e3) as u64);
+        reproducer.add_failure(results);
+        let (build, known) = (self.builds.of(&target), self.known.bugs.iter());
+        let measured =
+            known.filter(|it| it.system == unit.product() && it.is_open() && !it.needs_reproducer());
+        let is_measured = |found| measured.clone().any(|bug| bug.has_symptom(found, &build));
+        self.has_new_bug |= !occurrences.iter().all(is_measured);
         self.store(Found {
             system: unit.product().to_owned(),
             unit: Some(unit.id.clone()),
             run: self.relative(run),
             occurrences,
             reproducer,
+            replayed: None,
         })
     }
 
-    /// Records what a run that is not a unit showed, apart from the occurrences that are `expected`.
+    /// Records what a repetition of a bug's test showed, apart from the occurrences that are `expected`.
     pub(super) fn add_extra_run(
-        &mut self,
-        (system, target): (&str, &Target),
-        results: &RunResults,
-        run: &Path,
+        &self,
+        bug: &Bug,
+        target: &Target,
+        (results, run): (&RunResults, &Path),
         expected: impl Fn(&Occurrence) -> bool,
     ) -> Result<()> {
         let assessment = &results.assessment;
@@ -200,12 +213,15 @@ impl<'a> Tonight<'a> {
         if occurrences.is_empty() {
             return Ok(());
         }
+        let mut reproducer = Reproducer::of_run(run, target)?;
+        reproducer.add_failure(results);
         self.store(Found {
-            system: system.to_owned(),
+            system: bug.system.clone(),
             unit: None,
             run: self.relative(run),
             occurrences,
-            reproducer: Reproducer::of_run(run, target)?,
+            reproducer,
+            replayed: Some(bug.id.clone()),
         })
     }
 
@@ -216,34 +232,17 @@ impl<'a> Tonight<'a> {
     }
 
     /// Records the findings of a run that does not count, as unconfirmed.
-    pub(crate) fn add_doubtful(&self, why: &str, results: &RunResults, run: &Path) -> Result<()> {
+    pub(super) fn add_doubtful(&self, why: &str, results: &RunResults, run: &Path) -> Result<()> {
         let mut findings = results.assessment.findings.iter();
         findings.try_for_each(|it| self.add_unconfirmed(format!("{why}: {}", it.summary), run))
     }
 
-    pub(super) fn add_warning(&self, name: &str, summary: String, run: &Path) -> Result<()> {
+    fn add_warning(&self, name: &str, summary: String, run: &Path) -> Result<()> {
         let (name, run) = (name.to_owned(), self.relative(run).unwrap_or_default());
         Event::Warning { name, summary, run }.store(self.directory)
     }
 
-    fn store(&mut self, found: Found) -> Result<()> {
-        let build = self.builds.of(&found.reproducer.target);
-        let bugs = self.known.bugs.iter();
-        let known = bugs.filter(|bug| bug.system == found.system && bug.is_open() && bug.is_investigated);
-        let bug_of = |it: &Occurrence| known.clone().find(|bug| bug.identity.explains(it, &build));
-        let needed = match found
-            .occurrences
-            .iter()
-            .map(bug_of)
-            .collect::<Option<Vec<&Bug>>>()
-        {
-            None => self.share,
-            Some(bugs) => {
-                let tests = found.unit.iter().flat_map(|_| unmasked(&found.reproducer, &bugs));
-                tests.map(|it| it.wall_time()).sum()
-            }
-        };
-        self.reserved = self.share.min(self.reserved + needed);
+    fn store(&self, found: Found) -> Result<()> {
         Event::Found(found).store(self.directory)
     }
 
@@ -253,26 +252,18 @@ impl<'a> Tonight<'a> {
         Some(path.canonicalize().ok()?.strip_prefix(night).ok()?.to_owned())
     }
 
-    /// Executes a child that tests `target`. Its results count only if the build is still the same afterward.
-    pub(super) fn execute(
-        &self,
-        executor: &mut Batches,
-        command: Command,
-        target: &Target,
-    ) -> Result<Finished> {
-        self.directory.check_room()?;
-        let child = executor.run(command)?;
-        if let Err(failure) = self.builds.verify(target, self.plan) {
-            if let Some(run) = child.stored() {
-                self.add_doubtful(BUILD_CHANGED, &run.results, &run.directory)?;
-            }
-            return Err(failure);
+    /// Fails if the build has changed while a child tested `target`. Its results then do not count.
+    pub(super) fn verify_build(&self, target: &Target, child: &Finished) -> Result<()> {
+        let result = self.builds.verify(target, self.plan);
+        if let Some(run) = child.stored().filter(|_| result.is_err()) {
+            self.add_doubtful(BUILD_CHANGED, &run.results, &run.directory)?;
         }
-        Ok(child)
+        result
     }
 
     /// The command of one run of a reproducer, for the bug with this ID.
     pub(super) fn command(&self, reproducer: &Reproducer, target: &Target, bug: &str) -> Result<Command> {
+        self.directory.check_room()?;
         let mut command = reproducer.command(target, &self.store_of(bug))?;
         command
             .arg(format!("--name={}", self.plan.header.campaign))
@@ -293,7 +284,7 @@ impl<'a> Tonight<'a> {
 
 /// The first gap of a run whose findings hide that it tested too little. A crash, a violation or lost service explains
 /// the gaps of its run, unless no request succeeded. A run of test commands alone sends none.
-pub(super) fn hidden_gap(results: &RunResults) -> Option<&Gap> {
+pub(crate) fn hidden_gap(results: &RunResults) -> Option<&Gap> {
     let is_explained = results
         .assessment
         .confirmed()

@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::assessment::Limit;
 
-use super::reproducer::Reproducer;
-use crate::bugs::{Faults, Occurrence, Replay, Symptom};
+use crate::bugs::{Checks, Faults, Occurrence, Replay, Symptom};
 use crate::campaign::execution::builds::Builds;
 use crate::campaign::planning::plan::sha256;
 use crate::campaign::storage::directory::{CampaignFolder, write_durably};
+use crate::campaign::tracking::Reproducer;
 use crate::failure::{Failure, Result};
 
-/// One observation.
+/// One observation. A new field must be omitted at its default, or an old event would get another hash.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Event {
@@ -24,6 +24,15 @@ pub(crate) enum Event {
     Tracking,
     /// The nightly run was never finished, so nobody has seen its report.
     Abandoned,
+    /// A release after 4c60f84 executed the nightly run, so the IDs of its bugs do not depend on their faults.
+    IdentityBySymptom,
+    /// `campaign close` was invoked after the nightly run, and after `number` other such events.
+    Closed {
+        number: usize,
+        bug: String,
+        duplicate_of: Option<String>,
+    },
+    Clean(CleanRuns),
     Found(Found),
     Investigated(Investigated),
     Replayed(Replayed),
@@ -50,7 +59,7 @@ pub(crate) enum Event {
         system: String,
         limit: Limit,
     },
-    /// The unit with this ID was repeated without the faults of its bugs.
+    /// Only release 4c60f84 wrote this.
     Unmasked(String),
     /// A signal ended a hunt, which has no record. Its time counts against the budget.
     Interrupted {
@@ -64,6 +73,16 @@ pub(crate) enum Event {
     OverBudget(Vec<String>),
 }
 
+/// The complete runs of a unit that had no finding.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct CleanRuns {
+    pub(crate) unit: String,
+    /// Distinguishes the parts of a hunt.
+    pub(crate) seed: u64,
+    /// The number of runs with each set of checks.
+    pub(crate) runs: Vec<(Checks, u32)>,
+}
+
 /// A run that showed bugs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Found {
@@ -74,6 +93,9 @@ pub(crate) struct Found {
     pub(crate) run: Option<PathBuf>,
     pub(crate) occurrences: Vec<Occurrence>,
     pub(crate) reproducer: Reproducer,
+    /// The bug whose test it repeated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) replayed: Option<String>,
 }
 
 /// What shrinking and repeating a run established about one of its bugs.
@@ -86,6 +108,12 @@ pub(crate) struct Investigated {
     pub(crate) location: Option<String>,
     /// The faults that the bug needs, and the shrunk run, if shrinking succeeded.
     pub(crate) shrunk: Option<(Faults, PathBuf)>,
+    /// The smallest run that showed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) example: Option<PathBuf>,
+    /// The violations of other bugs that the same test has shown instead.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) alternates: Vec<Occurrence>,
     /// The smallest first.
     pub(crate) reproducers: Vec<Reproducer>,
 }
@@ -103,6 +131,7 @@ pub(crate) struct Replayed {
     pub(crate) problem: Option<String>,
     /// Distinguishes replays that are otherwise equal.
     pub(crate) nonce: u64,
+    /// Its duration, divided by the number of parallel runs.
     pub(crate) wall_ms: u64,
 }
 

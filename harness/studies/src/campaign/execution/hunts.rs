@@ -1,0 +1,251 @@
+//! The units that are hunts: their commands, and their results in the form of a run's.
+
+use std::path::Path;
+use std::process::{Command, Output};
+use std::time::Duration;
+
+use serde::Deserialize;
+use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::results::{OpCounts, RunResults, RunVerdict};
+
+use super::builds::Target;
+use super::tracker::{Interruption, Tracker};
+use crate::bugs::Checks;
+use crate::campaign::planning::hunts::HUNT_MIN;
+use crate::campaign::planning::plan::Unit;
+use crate::config::draw_seed;
+use crate::executor::retention::results_in;
+use crate::executor::status::roughly;
+use crate::executor::{Batches, parse_json, this_program};
+use crate::exit::Exit;
+use crate::failure::{Failure, Result};
+use crate::store::RunFolder;
+use crate::units::Span;
+use crate::verdict::decision::INTERRUPTED;
+use crate::{hunt, output};
+
+/// After a new bug, a hunt leaves half of its time for the investigation, but not more than this.
+const INVESTIGATION_MAX: Duration = Duration::from_secs(30 * 60);
+
+/// Whether a unit is a hunt that continues past its findings. A known bug must not end the search for new ones.
+pub(super) fn keeps_going(unit: &Unit) -> bool {
+    unit.is_search && unit.mutant.is_none()
+}
+
+impl Tracker<'_> {
+    /// The command of a hunt. `time` is its budget, unless the plan states one.
+    pub(super) fn hunt_command(&self, unit: &Unit, seed: u64, time: Duration) -> Result<Command> {
+        let mut command = this_program()?;
+        command
+            .args(["hunt", "--json", "--no-simulator", &format!("--seed={seed}")])
+            .args(unit.arguments.iter().filter(|it| !it.starts_with("--seed=")))
+            .args(keeps_going(unit).then_some("--keep-going"))
+            .args(self.builds.label_option())
+            .arg("--store")
+            .arg(self.directory.store(unit))
+            .arg("--corpus")
+            .arg(self.directory.corpus(unit)?);
+        if unit.is_open_ended() {
+            let (store, known) = (self.directory.store(unit), self.measured_bugs(unit.product())?);
+            std::fs::create_dir_all(&store).map_err(|error| Failure::not_writable(&store, &error))?;
+            let path = store.join("known-bugs.json");
+            RunFolder::write(&path, &serde_json::to_vec(&known).expect("they are plain data"))?;
+            let [time, shortened] =
+                [time, time - INVESTIGATION_MAX.min(time / 2)].map(|it| Span::seconds(it.as_secs()));
+            command.args([
+                format!("--budget={time}"),
+                format!("--budget-after-finding={shortened}"),
+            ]);
+            command.arg("--known-bugs").arg(path);
+            output::note(&format!("hunting in {} for {}", unit.system, roughly(time.0)));
+        }
+        Ok(command)
+    }
+
+    /// Records the runs of a hunt that had no finding.
+    pub(super) fn add_clean_runs_of_hunt(&self, unit: &Unit, seed: u64, output: &Output) -> Result<()> {
+        #[derive(Deserialize)]
+        struct Counted {
+            clean_runs: Vec<(Checks, u32)>,
+        }
+        let runs = parse_json::<Counted>(&output.stdout).map(|it| it.clean_runs);
+        self.add_clean_runs(unit, seed, runs.unwrap_or_default())
+    }
+
+    /// Continues a hunt that ended early for an investigation, until the budget is spent.
+    pub(super) fn continue_hunt(&mut self, unit: &Unit) -> Result<Interruption> {
+        while let Some(time) = self.budget.left().filter(|it| *it >= HUNT_MIN) {
+            self.directory.check_room()?;
+            let (seed, mut executor) = (draw_seed(), Batches::new(None)?);
+            let child = executor.run(self.hunt_command(unit, seed, time)?)?;
+            self.builds.verify(&Target::of(unit), self.plan)?;
+            let results = results(unit, &child.output);
+            self.add_clean_runs_of_hunt(unit, seed, &child.output)?;
+            self.add_unfinished_hunt(unit, results.as_ref())?;
+            let mut interruption = executor.interrupted();
+            drop(executor);
+            if interruption.is_none() {
+                interruption = self.follow_up()?;
+            }
+            // A hunt that ends early without a finding has failed, and would do so again.
+            if interruption.is_some() || results.is_none_or(|it| it.assessment.confirmed().next().is_none()) {
+                return Ok(interruption);
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The results of a hunt as those of a unit. With a finding, they are based on the run that showed it.
+pub(crate) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
+    #[derive(Deserialize)]
+    struct Observed {
+        #[serde(default)]
+        assessment: Assessment,
+        #[serde(default)]
+        interrupted: bool,
+    }
+    let record: hunt::Record = parse_json(&output.stdout)?;
+    let Observed {
+        assessment,
+        interrupted,
+    } = parse_json(&output.stdout)?;
+    let signals = [Exit::Interrupted, Exit::Terminated].map(|exit| Some(i32::from(exit.code())));
+    // The exit code of a finding takes precedence over that of a signal.
+    let was_interrupted = interrupted || signals.contains(&output.status.code());
+    let found = record
+        .found
+        .as_ref()
+        .and_then(|found| results_in(found.run.as_deref()?));
+    if let Some(mut results) = found {
+        // A hunt interrupts its last runs itself when its budget ends. Only that of a mutant is complete with a finding.
+        results.interrupted = was_interrupted && (results.interrupted || unit.mutant.is_none());
+        // Every finding of a hunt names its run.
+        results.assessment.absorb(&assessment, Path::new(""));
+        results.assessment.limits = assessment.limits;
+        // A finding hides that the hunt lacks evidence, and one run's gaps are not those of the hunt.
+        results.assessment.gaps = Vec::from_iter(record.evidence_gap().into_iter().chain(assessment.gaps));
+        let errors = record
+            .failed
+            .iter()
+            .map(|it| format!("{}: {}", it.run.display(), it.reason));
+        results.assessment.errors.extend(errors);
+        return Some(results);
+    }
+
+    let (tried, missing) = (record.tried(), record.missing_evidence());
+    let (verdict, reason) = match (&record.found, record.failed.first()) {
+        (Some(found), _) => (RunVerdict::Violation, found.reason.clone()),
+        _ if was_interrupted && assessment.findings.is_empty() => {
+            (RunVerdict::Unknown, INTERRUPTED.to_owned())
+        }
+        _ if !assessment.findings.is_empty() => (assessment.verdict(), assessment.reason()),
+        // The harness or the host failed in a run.
+        (None, Some(failed)) => {
+            let run = failed.run.display();
+            let reason = format!("{run}: {}; besides {tried}", failed.reason);
+            (RunVerdict::HarnessError, reason)
+        }
+        _ if missing.is_some() => (RunVerdict::Unknown, missing.unwrap_or_default()),
+        _ if !assessment.gaps.is_empty() => (RunVerdict::Unknown, assessment.reason()),
+        _ => {
+            let reason = format!("no violation in {tried}. {}", record.seen.text());
+            (RunVerdict::Pass, reason)
+        }
+    };
+    Some(RunResults {
+        verdict,
+        reason,
+        assessment,
+        command: unit.command(),
+        interrupted: was_interrupted,
+        ops: OpCounts {
+            ok: record.ops,
+            ..OpCounts::default()
+        },
+        load_seconds: record.load_seconds,
+        ..RunResults::default()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
+    use std::process::ExitStatus;
+
+    use super::*;
+    use crate::campaign::planning::hunts::tests::plan;
+
+    #[test]
+    fn a_hunt_that_found_nothing_passes_only_if_something_was_tested() {
+        let unit = plan("systems = [\"raft\"]", "2026-01-31")
+            .unwrap()
+            .units
+            .remove(2);
+        let verdict = |runs, failed: bool, code: i32| {
+            let record = hunt::Record {
+                runs,
+                failed: failed
+                    .then(|| hunt::Failed {
+                        reason: "n1 exited by itself".to_owned(),
+                        times: 1,
+                        run: "x".into(),
+                    })
+                    .into_iter()
+                    .collect(),
+                ..hunt::Record::default()
+            };
+            let output = Output {
+                status: ExitStatus::from_raw(code << 8),
+                stdout: serde_json::to_vec(&record).unwrap(),
+                stderr: Vec::new(),
+            };
+            results(&unit, &output).unwrap().verdict
+        };
+        assert_eq!(verdict(3, false, 0), RunVerdict::Pass);
+        assert_eq!(verdict(0, false, 3), RunVerdict::Unknown);
+        assert_eq!(verdict(3, false, 143), RunVerdict::Unknown);
+        assert_eq!(verdict(3, true, 0), RunVerdict::HarnessError);
+    }
+
+    #[test]
+    fn a_hunt_with_a_finding_keeps_its_lack_of_evidence() {
+        let plan = plan("systems = [\"raft\"]", "2026-01-31").unwrap();
+        let run = tempfile::tempdir().unwrap();
+        let stored = serde_json::to_string(&crate::samples::run(&[])).unwrap();
+        std::fs::write(run.path().join("results.json"), stored).unwrap();
+        std::fs::write(run.path().join("test.json"), "{}").unwrap();
+        for (runs, gaps) in [(0, 1), (3, 0)] {
+            let found = serde_json::json!({"what": "", "reason": "", "again": "", "run": run.path()});
+            let record = hunt::Record {
+                runs,
+                found: Some(serde_json::from_value(found).unwrap()),
+                ..hunt::Record::default()
+            };
+            let output = Output {
+                status: ExitStatus::from_raw(1 << 8),
+                stdout: serde_json::to_vec(&record).unwrap(),
+                stderr: Vec::new(),
+            };
+            assert_eq!(
+                results(&plan.units[2], &output).unwrap().assessment.gaps.len(),
+                gaps
+            );
+        }
+    }
+
+    #[test]
+    fn a_hunt_with_the_exit_code_of_a_finding_may_have_been_interrupted() {
+        let plan = plan("systems = [\"raft\"]", "2026-01-31").unwrap();
+        for interrupted in [false, true] {
+            let mut json = serde_json::to_value(hunt::Record::default()).unwrap();
+            json["interrupted"] = interrupted.into();
+            let output = Output {
+                status: ExitStatus::from_raw(1 << 8),
+                stdout: json.to_string().into_bytes(),
+                stderr: Vec::new(),
+            };
+            assert_eq!(results(&plan.units[2], &output).unwrap().interrupted, interrupted);
+        }
+    }
+}

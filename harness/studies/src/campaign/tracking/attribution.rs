@@ -1,0 +1,251 @@
+//! Assigns each finding of a nightly run to a bug.
+//!
+//! A finding belongs to the bug that has its symptom, unless the evidence [rules that bug out](Bug::is_ruled_out). Violations
+//! of consistency are one bug if they begin in the same build, or if one test shows them in turn.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use splitbrain_reports::build::Build;
+
+use super::bug::{Bug, State, StoredRun};
+use super::ledger::{Context, Ledger};
+use super::legacy;
+use super::targets::TargetId;
+use crate::bugs::{Faults, Occurrence};
+use crate::campaign::planning::plan::Unit;
+use crate::campaign::storage::event::{Event, Found, Investigated};
+
+/// An occurrence, with its run and its investigation.
+struct Observation<'a> {
+    found: &'a Found,
+    occurrence: &'a Occurrence,
+    investigation: Option<&'a Investigated>,
+    unit: Option<&'a Unit>,
+    target: TargetId,
+    build: Build,
+}
+
+/// What decides to which bug an occurrence belongs.
+#[derive(Clone, Copy)]
+pub(crate) struct Clues<'a> {
+    pub(crate) system: &'a str,
+    pub(crate) occurrence: &'a Occurrence,
+    pub(crate) target: TargetId,
+    pub(crate) build: &'a Build,
+    pub(crate) unit: Option<&'a Unit>,
+    /// The bug whose test was repeated.
+    pub(crate) replayed: Option<&'a String>,
+    /// See [`Investigated::alternates`].
+    pub(crate) alternates: &'a [Occurrence],
+}
+
+impl Observation<'_> {
+    fn clues(&self) -> Clues<'_> {
+        Clues {
+            system: &self.found.system,
+            occurrence: self.occurrence,
+            target: self.target,
+            build: &self.build,
+            unit: self.unit,
+            replayed: self.found.replayed.as_ref(),
+            alternates: self.investigation.map_or(&[], |it| &it.alternates),
+        }
+    }
+
+    /// The faults that it needs, if a smaller test has established them.
+    fn needs(&self) -> Option<&Faults> {
+        self.investigation?.shrunk.as_ref().map(|(faults, _)| faults)
+    }
+
+    /// The ID of a bug that it defines. In release 4c60f84, that depended on the faults.
+    fn id(&self, context: &Context<'_>) -> String {
+        let faults = self.needs().unwrap_or(&self.occurrence.suspects);
+        let faults = Vec::from_iter(faults.iter().filter(|_| context.is_of_earlier_release));
+        let identity = (&self.found.system, &self.occurrence.symptom, faults);
+        Bug::id_of(&serde_json::to_string(&identity).expect("it is plain data"))
+    }
+}
+
+impl Ledger {
+    pub(super) fn add_findings(&mut self, context: &Context<'_>) {
+        let (mut runs, mut investigations) = (Vec::new(), Vec::new());
+        for event in context.events {
+            match event {
+                Event::Found(found) => runs.push(found),
+                Event::Investigated(it) => investigations.push(it),
+                _ => {}
+            }
+        }
+        let recorded: BTreeSet<&String> = runs.iter().filter_map(|it| it.unit.as_ref()).collect();
+        let others = context
+            .night
+            .clean_records()
+            .filter(|(unit, _)| !recorded.contains(&unit.id));
+        let others = Vec::from_iter(others.filter_map(|(unit, record)| legacy::found(unit, record)));
+        let mut all = Vec::new();
+        for found in runs.into_iter().chain(&others) {
+            for occurrence in &found.occurrences {
+                let is_of = |it: &&&Investigated| {
+                    Some(&it.run) == found.run.as_ref()
+                        && it.symptom == occurrence.symptom
+                        && it.location == occurrence.location
+                };
+                all.push(Observation {
+                    found,
+                    occurrence,
+                    investigation: investigations.iter().find(is_of).copied(),
+                    unit: found
+                        .unit
+                        .as_deref()
+                        .and_then(|id| context.units.get(id).copied()),
+                    target: self.targets.id(&found.reproducer.target.key()),
+                    build: context.builds.of(&found.reproducer.target),
+                });
+            }
+        }
+        // The best evidence defines a bug, and the rest is matched against it.
+        all.sort_by_key(|it| {
+            (
+                !self.bugs.iter().any(|bug| bug.identity.is_at(it.occurrence)),
+                it.needs().is_none(),
+                it.investigation.is_none(),
+                it.found.unit.is_none(),
+                it.occurrence.symptom.is_vague(),
+                (it.occurrence.suspects.len(), it.occurrence.preceding.len()),
+            )
+        });
+        for seen in &all {
+            let at = self
+                .find(seen.clues())
+                .unwrap_or_else(|| self.create(context, seen));
+            self.add_observation(context, seen, at);
+        }
+    }
+
+    /// The position of the bug that fits an occurrence best.
+    pub(crate) fn find(&self, seen: Clues<'_>) -> Option<usize> {
+        let (found, build) = (seen.occurrence, seen.build);
+        let alternates_with = |bug: &Bug| seen.alternates.iter().any(|it| bug.has_symptom(it, build));
+        let test = seen.unit.map(|it| self.test_of(it));
+        let fits = |bug: &Bug| match bug.has_symptom(found, build) {
+            true => !bug.is_ruled_out(found, seen.target, build),
+            false => {
+                bug.is_open()
+                    && bug.identity.may_vary_as(found)
+                    && (bug.first_bad_build == *build || alternates_with(bug))
+            }
+        };
+        // An occurrence that also fits an open bug is no evidence that a fixed one has returned.
+        let rank = |bug: &Bug| {
+            (
+                !bug.identity.is_at(found),
+                !bug.faults.is_empty() && bug.preceding.is_disjoint(&found.preceding),
+                !bug.is_open(),
+                !bug.has_symptom(found, build),
+                seen.replayed != Some(&bug.id),
+                test.as_ref().is_some_and(|it| !bug.tests.contains(it)),
+                !bug.targets.contains(&seen.target),
+                bug.faults.is_disjoint(&found.suspects),
+                !bug.tonight.is_present(),
+                bug.identity.symptom != found.symptom,
+            )
+        };
+        let candidates = (0..)
+            .zip(&self.bugs)
+            .filter(|(_, bug)| bug.system == seen.system && fits(bug));
+        candidates.min_by_key(|(_, bug)| rank(bug)).map(|(at, _)| at)
+    }
+
+    /// Adds a new bug, and returns its position.
+    fn create(&mut self, context: &Context<'_>, seen: &Observation<'_>) -> usize {
+        let mut id = seen.id(context);
+        // An acknowledgement of another bug must not cover this one.
+        let is_taken = |bug: &Bug, id: &String| {
+            bug.id == *id || !context.is_of_earlier_release && bug.other_ids.contains(id)
+        };
+        while self.bugs.iter().any(|bug| is_taken(bug, &id)) {
+            id = Bug::id_of(&id);
+        }
+        let bug = Bug::new(id, &seen.found.system, seen.occurrence, &seen.build, context.name);
+        self.bugs.push(bug);
+        self.bugs.len() - 1
+    }
+
+    fn add_observation(&mut self, context: &Context<'_>, seen: &Observation<'_>, at: usize) {
+        let (target, build, night) = (seen.target, &seen.build, context.name);
+        let test = seen.unit.map(|it| self.test_of(it));
+        let previous = self.targets.previous_build(target);
+        let passed = test.as_ref().and_then(|it| self.passed.get(it));
+        let has_passed = passed
+            .zip(previous)
+            .is_some_and(|(all, previous)| all.contains(previous));
+        let bug = &mut self.bugs[at];
+        if context.is_of_earlier_release {
+            // A second bug with the same symptom and faults had the hash of the first one's ID.
+            let id = seen.id(context);
+            bug.other_ids.extend([Bug::id_of(&id), id]);
+            bug.other_ids.remove(&bug.id);
+        }
+        let is_other_target = !bug.targets.is_empty() && !bug.targets.contains(&target);
+        let was_known = previous.is_some_and(|it| bug.is_in(target, it));
+        bug.confirm(target, build, night);
+        if !bug.has_symptom(seen.occurrence, build) {
+            bug.spread_to(format!("another anomaly, {}", seen.occurrence.symptom), night);
+        }
+        if let (Some(unit), Some(test)) = (seen.unit, test) {
+            let is_other_test = bug.tests.insert(test);
+            if has_passed && !bug.tonight.known_bad_targets.contains(&target) {
+                if is_other_test {
+                    bug.spread_to(unit.conditions() + &seen.found.reproducer.target.suffix(), night);
+                } else if !was_known {
+                    night.clone_into(&mut bug.changed);
+                }
+            }
+            bug.tonight.units.insert(unit.id.clone());
+            bug.evidence.planned_rate = bug.evidence.planned_rate.with_first_failure();
+        }
+        // The reproducers of what may be a second bug would hide the fix of the first.
+        if seen.clues().alternates.is_empty() || bug.reproducers.is_empty() {
+            keep_evidence(bug, night, seen);
+        }
+        if is_other_target {
+            bug.add_fallback(&seen.found.reproducer);
+        }
+        bug.add(seen.occurrence, seen.needs(), build);
+        night.clone_into(&mut bug.last_seen);
+    }
+}
+
+/// Keeps the reproducers and the example of an investigation, or else a run for one.
+fn keep_evidence(bug: &mut Bug, night: &str, seen: &Observation<'_>) {
+    let (found, occurrence) = (seen.found, seen.occurrence);
+    let set_example = |bug: &mut Bug, path: &Path| {
+        let (night, path) = (night.to_owned(), path.to_owned());
+        (bug.example, bug.selector) = (Some(StoredRun { night, path }), occurrence.selector());
+    };
+    if let Some(it) = seen.investigation {
+        bug.add_reproducers(it.reproducers.clone());
+        let smaller = it.shrunk.as_ref().map(|(_, run)| run).or(it.example.as_ref());
+        set_example(bug, smaller.unwrap_or(&it.run));
+        bug.investigations += 1;
+        // The repetitions of a planned test measure its failure rate too.
+        let is_same_test =
+            |test: &&_| seen.unit.is_some_and(|it| !it.is_search) && found.reproducer.has_test_of(test);
+        if let Some(test) = it.reproducers.iter().find(is_same_test) {
+            bug.evidence.planned_rate.failed += test.rate.failed;
+            bug.evidence.planned_rate.runs += test.rate.runs;
+        }
+        return;
+    }
+    if bug.reproducers.is_empty() || bug.state == State::Regressed && found.unit.is_some() {
+        bug.add_fallback(&found.reproducer);
+    }
+    if let Some(run) = &found.run {
+        if bug.example.is_none() {
+            set_example(bug, run);
+        }
+        let candidate = (run.clone(), occurrence.clone(), found.reproducer.clone());
+        bug.tonight.candidate.get_or_insert(candidate);
+    }
+}
