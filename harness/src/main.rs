@@ -24,6 +24,7 @@ const MANUAL: &[Bundled] = bundled! {
     "deploy/campaign.sh"
     "deploy/github/compose.yml"
     "deploy/github/nightly.yml"
+    "deploy/github/splitbrain.yml"
     "deploy/kubernetes/Containerfile"
     "deploy/kubernetes/job.yaml"
     "deploy/kubernetes/nightly.sh"

@@ -16,6 +16,7 @@ mod gc;
 mod hints;
 mod history_file;
 mod init;
+mod init_campaign;
 mod list;
 mod logs;
 mod maelstrom;
@@ -181,7 +182,7 @@ enum Command {
     KnownBugs(KnownBugsOptions),
     /// Measure how reliably Splitbrain detects deliberate bugs in the bundled systems
     Mutants(MutantsOptions),
-    /// Write a system file to start from
+    /// Write a system file, a campaign file or a workflow to start from
     #[command(after_help = init::EXAMPLES)]
     Init(init::InitArgs),
     /// Print the system file that a compose file stands for

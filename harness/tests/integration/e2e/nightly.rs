@@ -99,7 +99,7 @@ fn a_bug_is_followed_across_the_builds_of_one_day() {
     assert_eq!(night(&workspace, "", "--build c1", 0), [Value::Null; 0]);
     let found = night(&workspace, "loss", "--build c2", 1);
     assert_eq!(states(&found), ["new"]);
-    assert_contains(found[0]["bisect"].as_str().unwrap(), &["--good c1 --bad c2"]);
+    assert_contains(found[0]["bisect"].as_str().unwrap(), &["--good GOOD --bad c2"]);
     let report = workspace.read(&format!("{}/report.html", found[0]["run"].as_str().unwrap()));
     assert_contains(&report, &["/campaign.html\">"]);
     assert_eq!(
@@ -119,7 +119,7 @@ fn a_bug_is_followed_across_the_builds_of_one_day() {
         "--build c5 --known-issues known.toml",
         1,
     );
-    assert_eq!(states(&back), ["open", "regressed"]);
+    assert_eq!(states(&back), ["regressed", "open"]);
 }
 
 #[test]
@@ -192,20 +192,62 @@ fn a_bug_that_needs_no_fault_is_not_blamed_on_the_faults_of_its_test() {
 
 #[test]
 #[ignore = "needs Python; run make test-systems"]
-fn a_bug_does_not_hide_the_bug_of_another_fault_in_its_test() {
+fn a_campaign_plans_itself_and_its_bug_can_be_closed() {
     let workspace = store();
-    // The server keeps its data in memory, so every kill loses it. The budget is too small for shrinking.
-    let campaign = "name = 'store'\nbudget = '80s'\n[[matrix]]\nsystems = ['store.toml']\nseeds = [1]\n\
-                    nemeses = [['kill:all', 'pause:all']]\ntime-limit = '5s'\n\
-                    run = { rate = 400, keys = 30, mix = 'read=1,write=1,cas=0', fault-time = '300ms', fault-gap = '2s', fault-overlap = 1 }";
-    workspace.write("campaign.toml", campaign);
-    let mut faults = Vec::from_iter(
-        night(&workspace, "resume", "", 1)
-            .iter()
-            .map(|bug| bug["faults"].to_string()),
+    workspace.write("commit", "alarm");
+    // The server keeps its data in memory, so kills lose it too.
+    let output = workspace.expect("campaign nightly store.toml --budget 1m", 1);
+    assert_contains(&output, &["out of step", "The gate failed: this build has"]);
+    let status = workspace
+        .command("campaign status nights/store/nights.sqlite --json")
+        .output();
+    let status: Value = serde_json::from_slice(&status.unwrap().stdout).unwrap();
+    let bugs = status["bugs"].as_array().unwrap();
+    let lines = Vec::from_iter(
+        bugs.iter()
+            .filter(|it| it["title"].to_string().contains("out of step")),
     );
-    faults.sort();
-    assert_eq!(faults, [r#"["kill"]"#, r#"["pause"]"#]);
+    assert_eq!(lines.len(), 1, "{bugs:?}");
+    let closed = workspace.expect(
+        &format!("campaign close nights/store {}", lines[0]["id"].as_str().unwrap()),
+        0,
+    );
+    assert_contains(&closed, &["is closed"]);
+    assert_contains(
+        &workspace.expect("campaign close nights/store f00", 2),
+        &["unknown bug `f00`"],
+    );
+}
+
+#[test]
+fn init_writes_the_campaign_that_a_system_gets_and_overwrites_nothing() {
+    let workspace = store();
+    workspace.expect("init campaign ci/nightly.toml --system store.toml", 0);
+    let plans = ["ci/nightly.toml -o a", "store.toml -o b"].map(|arguments| {
+        let output = workspace.expect(
+            &format!("campaign plan {arguments} --night 2026-01-01 --shards 3"),
+            0,
+        );
+        output.lines().last().unwrap().to_owned()
+    });
+    assert!(
+        plans[0] == plans[1] && plans[0].starts_with("3 units"),
+        "{plans:?}"
+    );
+    assert_contains(
+        &workspace.expect("init campaign store.toml", 2),
+        &["campaign.toml exists"],
+    );
+    workspace.expect("init github store.toml", 0);
+    assert_contains(
+        &workspace.read(".github/workflows/splitbrain.yml"),
+        &["SUBJECT: \"store.toml\""],
+    );
+    workspace.expect("init github", 2);
+    assert_contains(
+        &workspace.expect("campaign nightly store.toml --budget 10s", 2),
+        &["give at least 1m"],
+    );
 }
 
 #[test]

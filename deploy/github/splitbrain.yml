@@ -1,0 +1,61 @@
+# A nightly campaign in one job. `splitbrain init github` writes this file to .github/workflows/. Set the repository
+# variable SPLITBRAIN_GIT to the address of Splitbrain's repository. The artifact `nights` has the dashboard, campaign.html.
+#
+# The job uses sudo only to install iptables and to enable unprivileged user namespaces. Tests do not run as root.
+name: splitbrain
+
+on:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency: splitbrain
+
+env:
+  # Replace this with the command that builds your system.
+  BUILD_COMMAND: make
+  # A system file or a campaign file.
+  SUBJECT: "system.toml"
+
+jobs:
+  nightly:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    steps:
+      - uses: actions/checkout@v4
+      - name: Install Splitbrain and build the system
+        env:
+          REPOSITORY: ${{ vars.SPLITBRAIN_GIT }}
+        run: |
+          sudo apt-get update && sudo apt-get install -y --no-install-recommends iptables
+          sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+          cargo install --locked --git "$REPOSITORY" --root .splitbrain splitbrain
+          echo "$PWD/.splitbrain/bin" >>"$GITHUB_PATH"
+          sh -ec "$BUILD_COMMAND"
+      # The cache carries the database, the corpus and the runs between nights. Each entry needs a new key.
+      - uses: actions/cache/restore@v4
+        with:
+          path: nights
+          key: splitbrain-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: splitbrain-
+      - name: Test
+        id: test
+        timeout-minutes: 300
+        # A system file gets 30 minutes. Add --budget to change that.
+        run: |
+          [ -e nights ] || echo '::warning::The cache has no earlier results, so all bugs count as new.'
+          [ -e known-issues.toml ] || touch known-issues.toml
+          splitbrain campaign nightly "$SUBJECT" -o nights --new --build "$GITHUB_SHA" --fail-on violation \
+            --known-issues known-issues.toml --keep failures --keep-days 30 --step-summary "$GITHUB_STEP_SUMMARY"
+      # Save the results even if the gate fails, so that the next night replays the new bugs.
+      - uses: actions/cache/save@v4
+        if: always() && steps.test.outcome != 'skipped'
+        with:
+          path: nights
+          key: splitbrain-${{ github.run_id }}-${{ github.run_attempt }}
+      - uses: actions/upload-artifact@v4
+        if: always() && steps.test.outcome != 'skipped'
+        with: { name: nights, path: nights, retention-days: 14, overwrite: true }
