@@ -4,10 +4,13 @@
 # Usage: campaign.sh plan|run|report [OPTION...]
 #   NIGHTS       The directory that persists between nights: the database, the dashboard, the corpus and the runs
 #   NIGHT        The label of this nightly run, from `date -u +%F.%H%M`
-#   BUILD_LABEL   The commit that is tested; only `run` needs it
+#   BUILD_LABEL  The commit that is tested; only `run` needs it
+#   SHARDS       The number of machines, 8 by default; only `plan` needs it
 set -eu
 
+# A campaign file. Without one, the campaign plans itself for the system file.
 campaign=campaign.toml
+[ -e "$campaign" ] || campaign=system.toml
 known_issues=known-issues.toml
 keep_days=30
 
@@ -18,7 +21,7 @@ database=$NIGHTS/nights.sqlite
 [ -e "$known_issues" ] || known_issues=
 
 merge() {
-    splitbrain campaign merge "$1" -o "$database" --keep-days "$keep_days" \
+    splitbrain campaign merge "$1" -o "$database" --keep-days "$keep_days" --fail-on violation \
         ${known_issues:+--known-issues "$known_issues"}
 }
 
@@ -27,7 +30,7 @@ report() {
     label=$1
     shift
     merge "$NIGHTS/$label" || code=${code:-$?}
-    splitbrain campaign status "$database" --night "$label" --fail-on new \
+    splitbrain campaign status "$database" --night "$label" --fail-on violation \
         ${known_issues:+--known-issues "$known_issues"} "$@" || code=${code:-$?}
     rm -f "$NIGHTS/$label/unreported"
 }
@@ -50,7 +53,8 @@ plan)
     for earlier in $(unreported); do
         merge "$NIGHTS/$earlier" || echo "warning: the bugs of $earlier are not replayed" >&2
     done
-    splitbrain campaign plan "$campaign" -o "$night" --night "$NIGHT" --fresh-seeds --database "$database" "$@"
+    splitbrain campaign plan "$campaign" -o "$night" --night "$NIGHT" --fresh-seeds --database "$database" \
+        --shards "${SHARDS:-8}" "$@"
     # Until `report`, the database and the dashboard show the planned units as not run.
     merge "$night"
     touch "$night/unreported"

@@ -21,6 +21,8 @@ env:
   BUILD_OUTPUT: build
   BUILD_LABEL: ${{ github.sha }}
   NIGHTS: nights
+  # The number of entries in the matrix of the job `run`.
+  SHARDS: 8
 
 jobs:
   plan:

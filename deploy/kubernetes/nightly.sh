@@ -28,7 +28,7 @@ job clear docker.io/library/busybox 1 'rm -f /nights/campaign.html /nights/campa
 podman build -f deploy/kubernetes/Containerfile -t "$image" .
 podman push "$image"
 
-job plan "$image" 1 'sh deploy/campaign.sh plan'
+job plan "$image" 1 "env SHARDS=${SHARDS:-8} sh deploy/campaign.sh plan"
 # A pod fails for any finding, including a known one, so only the report decides the result.
 job run "$image" "${SHARDS:-8}" 'sh deploy/campaign.sh run' || true
 job report "$image" 1 'sh deploy/campaign.sh report'

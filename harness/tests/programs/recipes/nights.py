@@ -159,8 +159,9 @@ def main(recipe: str) -> None:
         if recipe != "slurm":
             CRASH.touch()
         passed, nights = run(number)
-        assert passed == (state == "open"), f"the gate must fail only for a new bug, but night {number} differs"
+        assert passed == (state == "open"), f"the gate must fail only for an unlisted bug, but night {number} differs"
         reports.append(check_night(nights, night, commit, state))
+        (REPOSITORY / "known-issues.toml").write_text(f"[[issue]]\nid = '{reports[0]['bugs'][0]['id']}'\nlink = 'T-1'")
         if recipe == "github":
             assert corpus_runs(nights) > corpus, "the hunt did not add to the previous corpus"
             corpus = corpus_runs(nights)
