@@ -100,7 +100,7 @@ struct Found {
     times: u32,
     /// Runs with a violation.
     violations: u32,
-    /// Runs that broke a claim that the stored run broke as well.
+    /// Runs that violated a claim that the stored run violated too.
     same_claim: u32,
     /// Runs that showed a bug of the stored run.
     same_bug: u32,

@@ -20,8 +20,8 @@ impl FailureRate {
             .product()
     }
 
-    /// The same with the run that found the bug, which is evidence about its test too.
-    pub(crate) fn with_first_failure(self) -> Self {
+    /// The same with one more run, which failed.
+    pub(crate) fn with_failure(self) -> Self {
         Self {
             failed: self.failed + 1,
             runs: self.runs + 1,

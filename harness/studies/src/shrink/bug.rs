@@ -118,7 +118,18 @@ impl Bug {
         let is_stale = matches!(found.symptom, Symptom::StaleReads { .. });
         match self.scope {
             _ if is_overridden(finding, results) && !has_claim => false,
-            _ if self.identity.is(&found, &single_build()) => true,
+            // An ambiguous anomaly of another read mode may be another bug.
+            _ if self.identity.is(&found, &single_build()) && (has_claim || !found.symptom.is_vague()) => {
+                true
+            }
+            // Earlier releases stored how a node exited, but not its message.
+            Scope::Symptom | Scope::Anomalies if finding.kind == FindingKind::Crash => {
+                !symptom.is_specific()
+                    && self
+                        .targets
+                        .iter()
+                        .any(|it| it.covers(&Target::of_finding(finding)))
+            }
             // In a run that ends soon after stale reads, their writes seem to be lost.
             Scope::Symptom => {
                 has_claim && symptom.reads().is_some() && Symptom::are_all_missed_writes(results)
@@ -170,7 +181,7 @@ pub(crate) fn has_same_error(original: &RunResults, results: &RunResults) -> Opt
         .assessment
         .confirmed()
         .filter(|it| it.verdict() == RunVerdict::HarnessError);
-    let bugs = errors.map(|it| Bug::of_finding(it, original).widened(Scope::Anomalies));
+    let bugs = errors.map(|it| Bug::of_finding(it, original));
     bugs.map(|it| it.is_in(results)).reduce(|one, other| one || other)
 }
 

@@ -9,14 +9,16 @@ use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{OpCounts, RunResults, RunVerdict};
 
 use super::builds::Target;
-use super::tracker::{Interruption, Tracker};
+use super::tracker::{BUILD_CHANGED, Interruption, Tracker};
 use crate::bugs::Checks;
+use crate::campaign::output::formats::title;
 use crate::campaign::planning::hunts::HUNT_MIN;
 use crate::campaign::planning::plan::Unit;
+use crate::campaign::storage::event::Event;
 use crate::config::draw_seed;
 use crate::executor::retention::results_in;
 use crate::executor::status::roughly;
-use crate::executor::{Batches, parse_json, this_program};
+use crate::executor::{Batches, Finished, parse_json, this_program};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::store::RunFolder;
@@ -63,13 +65,42 @@ impl Tracker<'_> {
     }
 
     /// Records the runs of a hunt that had no finding.
-    pub(super) fn add_clean_runs_of_hunt(&self, unit: &Unit, seed: u64, output: &Output) -> Result<()> {
+    pub(super) fn add_clean_runs_of_hunt(&self, unit: &Unit, output: &Output) -> Result<()> {
         #[derive(Deserialize)]
         struct Counted {
             clean_runs: Vec<(Checks, u32)>,
         }
         let runs = parse_json::<Counted>(&output.stdout).map(|it| it.clean_runs);
-        self.add_clean_runs(unit, seed, runs.unwrap_or_default())
+        // A hunt that is resumed or continued adds other runs.
+        self.add_clean_runs(unit, draw_seed(), runs.unwrap_or_default())
+    }
+
+    /// Records a further part of a hunt, whose unit already has its record.
+    fn add_continuation(&mut self, unit: &Unit, child: &Finished) -> Result<Option<RunResults>> {
+        let results = results(unit, &child.output);
+        if let Err(failure) = self.builds.verify(&Target::of(unit), self.plan) {
+            let store = self.directory.store(unit);
+            results
+                .iter()
+                .try_for_each(|it| self.add_doubtful(BUILD_CHANGED, it, &store))?;
+            return Err(failure);
+        }
+        let errors = match &results {
+            None if child.was_interrupted => Vec::new(),
+            None => vec![format!(
+                "the hunt produced no results; its output: {}",
+                child.stderr()
+            )],
+            Some(it) if it.verdict == RunVerdict::HarnessError && it.assessment.findings.is_empty() => {
+                vec![it.reason.clone()]
+            }
+            Some(it) => it.assessment.errors.clone(),
+        };
+        for error in errors {
+            Event::Error(format!("{}: {error}", title(unit))).store(self.directory)?;
+        }
+        self.add_clean_runs_of_hunt(unit, &child.output)?;
+        self.add_unfinished_hunt(unit, results.as_ref()).map(|()| results)
     }
 
     /// Continues a hunt that ended early for an investigation, until the budget is spent.
@@ -78,10 +109,7 @@ impl Tracker<'_> {
             self.directory.check_room()?;
             let (seed, mut executor) = (draw_seed(), Batches::new(None)?);
             let child = executor.run(self.hunt_command(unit, seed, time)?)?;
-            self.builds.verify(&Target::of(unit), self.plan)?;
-            let results = results(unit, &child.output);
-            self.add_clean_runs_of_hunt(unit, seed, &child.output)?;
-            self.add_unfinished_hunt(unit, results.as_ref())?;
+            let results = self.add_continuation(unit, &child)?;
             let mut interruption = executor.interrupted();
             drop(executor);
             if interruption.is_none() {

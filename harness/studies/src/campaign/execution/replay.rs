@@ -21,7 +21,7 @@ const REPLAYS_MAX: usize = 30;
 /// The most replays that only refine the failure rate, or that test a fixed bug.
 const CHECKS_MAX: usize = 3;
 /// The most replays that decide whether a finding is a known bug, or a new one with its symptom.
-const COMPARISONS_MAX: usize = 6;
+const COMPARISONS_MAX: usize = 12;
 /// A fixed bug is replayed until a regression would be missed with at most this probability.
 const REGRESSION_RISK: f64 = 0.2;
 /// After this many inconclusive replays in a nightly run, the next reproducer is used.

@@ -55,13 +55,13 @@ impl Default for Execution {
 ///
 /// # Errors
 /// If the build has changed, a run cannot be started, or its result cannot be stored. Earlier results remain.
-pub fn execute(folder: &CampaignFolder, plan: &Plan, options: &Execution) -> Result<Option<Exit>> {
+pub fn execute(directory: &CampaignFolder, plan: &Plan, options: &Execution) -> Result<Option<Exit>> {
     let total = options.budget.or(plan.header.budget.map(|budget| budget.0));
     let is_open_ended = plan.units.iter().any(|it| it.is_open_ended());
     total.filter(|_| is_open_ended).map(check_budget).transpose()?;
-    folder.check_room()?;
-    store::check_writable(&folder.runs())?;
-    let mut tracker = Tracker::new(folder, plan, options)?;
+    directory.check_room()?;
+    store::check_writable(&directory.runs())?;
+    let mut tracker = Tracker::new(directory, plan, options)?;
     tracker.budget = Budget::new(total, spent(&tracker, options)?);
 
     // Planned tests have a fixed length, and need more of the budget than a hunt.

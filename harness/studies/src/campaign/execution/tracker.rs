@@ -87,13 +87,14 @@ impl<'a> Tracker<'a> {
         Ok(measured.flat_map(Bug::identities).cloned().collect())
     }
 
-    /// Records the runs of a unit that had no finding. Each part of a hunt has another `seed`.
-    pub(super) fn add_clean_runs(&self, unit: &Unit, seed: u64, runs: Vec<(Checks, u32)>) -> Result<()> {
+    /// Records the runs of a unit that had no finding. Equal events are stored once, so the `nonce` must tell
+    /// other runs apart.
+    pub(super) fn add_clean_runs(&self, unit: &Unit, nonce: u64, runs: Vec<(Checks, u32)>) -> Result<()> {
         if runs.is_empty() || unit.mutant.is_some() {
             return Ok(());
         }
         let unit = unit.id.clone();
-        Event::Clean(CleanRuns { unit, seed, runs }).store(self.directory)
+        Event::Clean(CleanRuns { unit, nonce, runs }).store(self.directory)
     }
 
     /// Records the limits and the bugs of a unit that has ended with these results.

@@ -255,6 +255,7 @@ impl<'a, 'b> Shard<'a, 'b> {
     fn keep(&mut self, ended: Running, child: &Finished) -> Result<()> {
         let plan = self.plan;
         let unit = &plan.units[ended.place];
+        let jobs = if unit.is_open_ended() { 1 } else { self.jobs };
         let results = match unit.is_search {
             true => hunts::results(unit, &child.output),
             false => child.stored().map(|stored| stored.results),
@@ -271,7 +272,7 @@ impl<'a, 'b> Shard<'a, 'b> {
             let event = Event::Interrupted {
                 unit: unit.id.clone(),
                 started: ended.started.clone(),
-                spent_ms: child.duration.div_f64(self.jobs as f64).as_millis() as u64,
+                spent_ms: child.duration.div_f64(jobs as f64).as_millis() as u64,
             };
             event.store(self.directory)?;
         }
@@ -294,6 +295,9 @@ impl<'a, 'b> Shard<'a, 'b> {
             let _ = fs::remove_file(latest);
             return Err(failure);
         }
+        if unit.is_search {
+            self.tracker.add_clean_runs_of_hunt(unit, &child.output)?;
+        }
         if is_unfinished_hunt {
             return self.leave_unfinished(unit, results.as_ref());
         }
@@ -304,10 +308,6 @@ impl<'a, 'b> Shard<'a, 'b> {
             })?;
         }
         // Before the record, which marks the unit as finished.
-        if unit.is_search {
-            self.tracker
-                .add_clean_runs_of_hunt(unit, unit.seed, &child.output)?;
-        }
         if let Some(results) = &results {
             self.tracker.add_unit(unit, results)?;
             if unit.is_open_ended() && results.assessment.confirmed().next().is_some() {
@@ -317,7 +317,7 @@ impl<'a, 'b> Shard<'a, 'b> {
         let at = Circumstances {
             started: ended.started,
             wall_ms: u64::try_from(child.duration.as_millis()).ok(),
-            jobs: self.jobs,
+            jobs,
             run: self.run_directory(unit),
         };
         let record = match &results {

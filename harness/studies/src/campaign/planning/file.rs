@@ -192,7 +192,11 @@ impl CampaignFile {
     /// As [`Self::read`], and if the system is invalid.
     pub fn open(subject: &Path, budget: Option<Span>) -> Result<Self> {
         if !names_system(subject) {
-            return Self::read(subject);
+            let mut file = Self::read(subject)?;
+            if file.hunt.iter().any(|it| it.budget.is_none()) {
+                file.budget = file.budget.or(budget);
+            }
+            return Ok(file);
         }
         Self::parse(&Self::text_for(
             &subject.to_string_lossy(),
@@ -206,7 +210,7 @@ impl CampaignFile {
     /// # Errors
     /// [`Failure::Usage`] if the system is invalid.
     pub fn text_for(system: &str, directory: &Path, budget: Option<Span>) -> Result<String> {
-        let (known, _) = catalog::subject(system)?;
+        let known = catalog::system(system)?;
         let name = known.name().split('@').next().unwrap_or_default();
         let path = match catalog::names_a_file(system) && !directory.as_os_str().is_empty() {
             true => {

@@ -78,7 +78,7 @@ pub(crate) enum Event {
 pub(crate) struct CleanRuns {
     pub(crate) unit: String,
     /// Distinguishes the parts of a hunt.
-    pub(crate) seed: u64,
+    pub(crate) nonce: u64,
     /// The number of runs with each set of checks.
     pub(crate) runs: Vec<(Checks, u32)>,
 }

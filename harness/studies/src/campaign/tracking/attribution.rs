@@ -203,7 +203,7 @@ impl Ledger {
                 }
             }
             bug.tonight.units.insert(unit.id.clone());
-            bug.evidence.planned_rate = bug.evidence.planned_rate.with_first_failure();
+            bug.evidence.planned_rate = bug.evidence.planned_rate.with_failure();
         }
         // The reproducers of what may be a second bug would hide the fix of the first.
         if seen.clues().alternates.is_empty() || bug.reproducers.is_empty() {

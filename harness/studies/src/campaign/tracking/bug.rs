@@ -257,9 +257,9 @@ impl Bug {
             night.clone_into(&mut self.changed);
             self.add_bad_build(target, build, true);
         } else {
-            let was_fixed = self.targets.len() > 1 && self.is_fixed_on(target);
+            let was_fixed = self.is_fixed_on(target);
             if was_fixed {
-                self.spread_to("a target on which it was fixed".to_owned(), night);
+                self.spread_to("a build on which it seemed to be fixed".to_owned(), night);
             } else if !self.targets.contains(&target) && !self.tonight.known_bad_targets.contains(&target) {
                 self.spread_to("another target".to_owned(), night);
             }
@@ -312,9 +312,12 @@ impl Bug {
 
     /// Takes over a bug that the user has marked as its duplicate.
     pub(super) fn absorb(&mut self, other: Self) {
-        if other.is_open() && !self.is_open() {
-            self.state = State::Open;
-            self.evidence.clone_from(&other.evidence);
+        if other.is_open() {
+            // The clean runs of one say nothing about the other.
+            self.state = self.state.min(State::Open);
+            self.evidence.restart(other.evidence);
+            self.reproducers.splice(0..0, other.reproducers);
+            self.reproducers.truncate(REPRODUCERS_MAX);
         }
         self.other_ids
             .extend(other.other_ids.into_iter().chain([other.id]));
@@ -325,7 +328,6 @@ impl Bug {
         self.tests.extend(other.tests);
         self.runs += other.runs;
         self.last_seen = other.last_seen.max(std::mem::take(&mut self.last_seen));
-        other.reproducers.iter().for_each(|it| self.add_fallback(it));
         self.tonight.runs += other.tonight.runs;
         self.tonight.units.extend(other.tonight.units);
         self.tonight.bad_targets.extend(other.tonight.bad_targets);

@@ -48,6 +48,13 @@ impl Evidence {
         builds.next().map(|it| it.1.clone()).filter(|it| it != bad)
     }
 
+    /// Adds the bad builds of a duplicate, and discards the clean runs.
+    pub(super) fn restart(&mut self, duplicate: Self) {
+        self.bad_builds.extend(duplicate.bad_builds);
+        self.clean_replays.clear();
+        self.clean_runs.clear();
+    }
+
     /// Forgets which builds have the bug on a target, because its configuration has changed.
     pub(super) fn forget_bad_builds(&mut self, target: TargetId) {
         self.bad_builds
@@ -160,21 +167,21 @@ impl Bug {
             }
         };
         // A second entry needs stronger evidence than a fix, so the run that found the bug does not count.
-        self.chance_of_replays(is_on_build, |rate| rate) <= RISK || is_elsewhere && !self.faults.is_empty()
+        self.chance_of_replays(is_on_build, |it| it.rate) <= RISK || is_elsewhere && !self.faults.is_empty()
     }
 
     /// The probability that the selected replays are all clean although the bug is present.
     fn chance_of_replays(
         &self,
         is_selected: impl Fn(&CleanReplay) -> bool,
-        rate: fn(FailureRate) -> FailureRate,
+        rate: fn(&Reproducer) -> FailureRate,
     ) -> f64 {
         let chance = |reproducer: &Reproducer| {
             let (id, replays) = (reproducer.id(), self.evidence.clean_replays.iter());
             let clean = replays
                 .filter(|it| it.reproducer == id && is_selected(it))
                 .count();
-            rate(reproducer.rate).chance_of_clean(clean as u32)
+            rate(reproducer).chance_of_clean(clean as u32)
         };
         self.reproducers.iter().map(chance).product()
     }
@@ -186,7 +193,7 @@ impl Bug {
 
     /// The probability of all clean runs on a target if the bug were still present.
     fn chance_on(&self, target: TargetId) -> f64 {
-        let chance = self.chance_of_replays(|it| it.target == target, FailureRate::with_first_failure)
+        let chance = self.chance_of_replays(|it| it.target == target, Reproducer::rate_for_fix)
             * self
                 .evidence
                 .planned_rate
@@ -206,7 +213,7 @@ impl Bug {
 
     /// How many more clean replays of a reproducer show that it is fixed on a target.
     pub(crate) fn replays_missing(&self, reproducer: &Reproducer, target: TargetId) -> u32 {
-        let (id, mut rate) = (reproducer.id(), reproducer.rate.with_first_failure());
+        let (id, mut rate) = (reproducer.id(), reproducer.rate_for_fix());
         let replays = self.evidence.clean_replays.iter();
         rate.runs += replays
             .filter(|it| it.target == target && it.reproducer == id)
@@ -234,10 +241,14 @@ impl Bug {
 
     /// How many clean replays of its first reproducer alone show that it is fixed.
     pub(crate) fn replays_needed(&self) -> u32 {
-        let rate = self.reproducers.first().map(|it| it.rate).unwrap_or_default();
+        let rate = self
+            .reproducers
+            .first()
+            .map(Reproducer::rate_for_fix)
+            .unwrap_or_default();
         match self.is_failed_start {
             true => 1,
-            false => rate.with_first_failure().clean_runs_needed(RISK),
+            false => rate.clean_runs_needed(RISK),
         }
     }
 }

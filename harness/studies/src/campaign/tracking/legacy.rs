@@ -62,7 +62,7 @@ pub(super) fn clean_runs<'a>(context: &'a Context<'_>) -> impl Iterator<Item = C
         };
         CleanRuns {
             unit: unit.id.clone(),
-            seed: unit.seed,
+            nonce: 0,
             runs: vec![(checks, 1)],
         }
     })

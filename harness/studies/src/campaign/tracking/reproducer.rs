@@ -144,6 +144,15 @@ impl Reproducer {
         (&self.arguments, &self.schedule) == (&other.arguments, &other.schedule)
     }
 
+    /// Its rate with the run that found the bug. That run alone was selected among many, and suggests no rate.
+    pub(super) fn rate_for_fix(&self) -> FailureRate {
+        if self.rate.runs == 0 {
+            self.rate
+        } else {
+            self.rate.with_failure()
+        }
+    }
+
     /// Whether it has failed repeatedly, and in at least half of its runs.
     pub(crate) fn is_reliable(&self) -> bool {
         self.rate.failed >= 2 && 2 * self.rate.failed >= self.rate.runs

@@ -25,7 +25,7 @@ use crate::utc::Utc;
 
 /// The most runs that `--keep-going` keeps.
 const FINDINGS_MAX: usize = 50;
-/// The most runs that it also keeps for one finding.
+/// It keeps more runs than these for one finding only if they show it more precisely, or after unrelated faults.
 const OTHER_RUNS_MAX: usize = 5;
 
 impl Search<'_> {
@@ -49,7 +49,10 @@ impl Search<'_> {
             |bugs: &[Occurrence]| Faults::from_iter(bugs.iter().flat_map(|it| it.suspects.clone()));
         let (all_bugs, all_suspects) = (bugs.len(), suspects(&bugs));
         for (at, known) in self.findings.iter_mut().enumerate() {
-            let before = bugs.len();
+            let (before, symptoms) = (
+                bugs.len(),
+                Vec::from_iter(known.bugs.iter().map(|it| it.symptom.clone())),
+            );
             bugs.retain(|found| {
                 let same = known.bugs.iter_mut().find(|it| it.is(found, &build));
                 same.map(|it| it.add(found, &build)).is_none()
@@ -57,10 +60,20 @@ impl Search<'_> {
             known.runs += u64::from(bugs.len() < before);
             if before > 0 && bugs.is_empty() {
                 let is_covered = |it: &Faults| it.is_empty() || *it == all_suspects;
-                return match known.suspects.iter().any(is_covered) {
-                    true => self.discard(run),
-                    false => self.keep_other_run((at, all_suspects), results, run, trial),
-                };
+                // A campaign needs these runs to tell this bug from a known one.
+                let is_needed = known.bugs.iter().map(|it| &it.symptom).ne(&symptoms)
+                    || known
+                        .suspects
+                        .iter()
+                        .all(|it| !it.is_empty() && it.is_disjoint(&all_suspects));
+                if !is_needed && known.suspects.iter().any(is_covered) {
+                    return self.discard(run);
+                }
+                if !is_needed && known.other_runs.len() >= OTHER_RUNS_MAX {
+                    known.other_runs_deleted += 1;
+                    return self.discard(run);
+                }
+                return self.keep_other_run((at, all_suspects), results, run, trial);
             }
         }
         if bugs.iter().any(|it| !self.is_known(it)) {
@@ -122,10 +135,6 @@ impl Search<'_> {
         run: &Path,
         trial: &Trial,
     ) {
-        if self.findings[at].other_runs.len() == OTHER_RUNS_MAX {
-            self.findings[at].other_runs_deleted += 1;
-            return self.discard(run);
-        }
         let mut found = describe(&results, run, trial.strategy.clone());
         if let Err(failure) = self
             .directory_of(trial)

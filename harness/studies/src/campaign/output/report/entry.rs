@@ -79,10 +79,10 @@ pub(crate) struct Entry {
     /// Whether it is open, and this nightly run should have shown that it is present or fixed, but did neither.
     #[serde(skip)]
     pub(crate) is_undecided: bool,
-    /// Whether it has spread or regressed. That may be a second bug with the same symptom.
+    /// Whether it spread or regressed in a nightly run of release 4c60f84, in which no known issue covered that.
     #[serde(skip)]
     pub(crate) has_spread: bool,
-    /// Whether its known issue has expired, which makes it count as new.
+    /// Whether its known issue has expired or needs a renewal, which makes it count as new.
     #[serde(skip)]
     pub(crate) has_expired: bool,
     /// The verdict of a run that shows it.
@@ -137,7 +137,8 @@ impl Entry {
             is_newly_fixed: !bug.is_open() && bug.fixed_on.as_deref() == Some(night),
             is_present: bug.tonight.is_present(),
             is_undecided: false,
-            has_spread: bug.state == State::Regressed || !bug.tonight.spread.is_empty(),
+            has_spread: bug.worsened.is_none()
+                && (bug.state == State::Regressed || !bug.tonight.spread.is_empty()),
             has_expired: false,
             verdict: bug.identity.symptom.verdict(),
             system_error: bug.identity.symptom.system_error(),

@@ -226,7 +226,7 @@ impl Report {
             };
             let (entry, worsened) = (&mut self.bugs[at], ledger.bugs[at].worsened.as_deref());
             self.notes.push(match (&issue.expires, worsened.filter(|it| !issue.covers(it))) {
-                _ if !entry.is_open() => format!("the known issue {id} is no longer open; remove its entry"),
+                _ if !entry.is_open() && !entry.is_present => format!("the known issue {id} is no longer open; remove its entry"),
                 (Some(date), _) if issue.has_expired(night) => {
                     entry.has_expired = true;
                     format!("the known issue {id} expired on {date}; fix the bug, or change `expires`")

@@ -168,3 +168,25 @@ fn violations_that_one_test_shows_in_turn_are_one_bug_until_the_first_is_fixed()
     story.on("fix").fail(0, &stale(), "kill").replay(Replay::Clean);
     story.expect(&[State::Fixed, State::New], Exit::Violation);
 }
+
+#[test]
+fn an_acknowledgement_does_not_cover_its_symptom_once_its_bug_seems_fixed() {
+    let mut story = with_loss(4, 8);
+    let known = story.acknowledgement("");
+    story.on("next").replay(Replay::Clean);
+    story.fail(0, &Symptom::Updates, "kill");
+    let replay = story.nights[2]
+        .1
+        .iter()
+        .find(|it| matches!(it, Event::Replayed(_)))
+        .cloned()
+        .unwrap();
+    let events = &mut story.nights[2].1;
+    events.retain(|it| !matches!(it, Event::Replayed(_)));
+    events.extend(vec![replay; 9]);
+    story.expect(&[State::Open], Exit::Violation);
+    assert_eq!(
+        story.report(&known).exit(FailOn::Violation).unwrap(),
+        Exit::Violation
+    );
+}

@@ -49,7 +49,7 @@ fn clean_run(unit: &Unit) -> Event {
     };
     Event::Clean(CleanRuns {
         unit: unit.id.clone(),
-        seed: unit.seed,
+        nonce: 0,
         runs: vec![(checks, 1)],
     })
 }
