@@ -1,4 +1,4 @@
-//! Made-up nights for the tests: real plans, with results that no run gave.
+//! Synthetic nightly runs for the tests: real plans with invented results.
 
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
@@ -7,17 +7,17 @@ use crate::campaign::planning::plan::{Plan, Unit};
 use crate::campaign::storage::record::{Circumstances, Judged, Record};
 use crate::campaign::tracking::signature::Signature;
 
-/// A plan of so many units, half of them of a planted bug.
+/// A plan of so many units, half of them of a mutant.
 pub(super) fn plan(night: &str, units: u64) -> Plan {
     let text = format!(
-        "name = \"made-up\"\n[[matrix]]\nsystems = [\"raft\", \"raft/answer-before-commit\"]\n\
+        "name = \"synthetic\"\n[[matrix]]\nsystems = [\"raft\", \"raft/answer-before-commit\"]\n\
          nemeses = [[\"partition\"]]\nread-modes = [\"log\"]\ntime-limit = \"5s\"\nfirst-seed = 1\nrepeats = {}",
         units.div_ceil(2)
     );
     Plan::make(&CampaignFile::parse(&text).unwrap(), night, None).unwrap()
 }
 
-/// What a unit found: a verdict, and for a violation a signature by name.
+/// The record of a unit with this verdict. A violation gets a signature with this name.
 pub(super) fn record(plan: &Plan, unit: &Unit, verdict: RunVerdict, name: &str) -> Record {
     let at = Circumstances {
         started: format!("{}T030000Z", plan.header.night.replace('-', "")),
@@ -25,7 +25,7 @@ pub(super) fn record(plan: &Plan, unit: &Unit, verdict: RunVerdict, name: &str) 
         jobs: 1,
         run: None,
     };
-    let mut record = Record::without_results(plan, unit, "made up", at);
+    let mut record = Record::without_results(plan, unit, "synthetic", at);
     record.verdict = verdict;
     let (claim, read_mode) = ("linearizable".to_owned(), "log".to_owned());
     record.claims = vec![Judged {

@@ -43,6 +43,10 @@ fn a_failure_is_new_only_on_the_first_night() {
         |plan: String| serde_json::from_str::<Value>(plan.lines().nth(1).unwrap()).unwrap()["seed"].clone();
     let seeds: Vec<Value> = plans.map(seed).collect();
     assert!(seeds.len() == 2 && seeds[0] != seeds[1], "{seeds:?}");
+
+    // There is no time for a replay or a unit, but this build has shown the bug.
+    let output = workspace.expect("campaign nightly tiny.toml --new --budget 1s", 1);
+    assert_contains(&output, &["The gate failed: this build has 1 bug"]);
 }
 
 #[test]

@@ -18,7 +18,6 @@ use crate::failure::Result;
 use crate::output;
 use crate::shrink::first_trials;
 use crate::shrink::record::{End, Shrunk};
-use crate::store::compaction;
 
 /// Shrinking may take as long as this many runs, or as the second number if the campaign has no budget.
 const SHRINK_RUNS: [u32; 2] = [40, 12];
@@ -152,7 +151,7 @@ impl Tracker<'_> {
         {
             Event::Investigated(result).store(self.directory)?;
         }
-        compaction::collect(&self.store_of(&case.bug.id), self.keep).map(drop)
+        self.compact(&case.bug.id)
     }
 
     /// The tests to measure, the smallest first: one without faults, the first trials of `shrink`, and the original.

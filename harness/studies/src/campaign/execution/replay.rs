@@ -14,7 +14,6 @@ use crate::config::draw_seed;
 use crate::executor::Finished;
 use crate::failure::Result;
 use crate::output;
-use crate::store::compaction;
 
 /// The most replays of one bug on one target in one nightly run. Clean replays add up over nightly runs.
 const REPLAYS_MAX: usize = 30;
@@ -76,7 +75,7 @@ impl Tracker<'_> {
             }
         }
         for id in &ids {
-            compaction::collect(&self.store_of(id), self.keep)?;
+            self.compact(id)?;
         }
         Ok(pool.interrupted())
     }

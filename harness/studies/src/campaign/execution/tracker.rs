@@ -22,7 +22,7 @@ use crate::executor::Finished;
 use crate::executor::retention::{results_in, runs_below};
 use crate::exit::Exit;
 use crate::failure::Result;
-use crate::store::compaction::Keep;
+use crate::store::compaction::{self, Keep};
 
 /// Why the findings of a run belong to no build.
 pub(crate) const BUILD_CHANGED: &str = "in a run during which the build changed";
@@ -35,7 +35,7 @@ pub(super) struct Tracker<'a> {
     /// The bugs before this nightly run.
     pub(super) known: Ledger,
     pub(super) partition: Partition,
-    pub(super) keep: Keep,
+    keep: Keep,
     pub(super) budget: Budget,
     /// Whether this process has seen a bug that needs time for an investigation.
     pub(super) has_new_bug: bool,
@@ -275,6 +275,12 @@ impl<'a> Tracker<'a> {
     /// The store for the runs that concern one bug.
     pub(super) fn store_of(&self, bug: &str) -> PathBuf {
         self.directory.path().join("bugs").join(bug)
+    }
+
+    /// Compacts the runs of a bug, if it has any.
+    pub(super) fn compact(&self, bug: &str) -> Result<()> {
+        let store = Some(self.store_of(bug)).filter(|it| it.is_dir());
+        store.map_or(Ok(()), |it| compaction::collect(&it, self.keep).map(drop))
     }
 
     /// Where the lock for a bug lies, behind those of the units.

@@ -26,7 +26,7 @@ pub(super) fn found(unit: &Unit, record: &Record) -> Option<Found> {
     let mut reproducer = Reproducer::of_unit(unit);
     reproducer.has_current_defaults = false;
     if unit.is_search {
-        // Those are options of `hunt`, so the bug cannot be replayed until it is found again.
+        // Those are options of `hunt`, so the bug cannot be replayed until it recurs.
         reproducer.arguments.clear();
     }
     Some(Found {

@@ -115,7 +115,7 @@ fn databases_in_one_directory_have_a_page_each() {
     let other = root.path().join("other.sqlite");
     fs::copy(&file, &other).unwrap();
     let pages = of_nights(&other).unwrap();
-    assert_eq!(pages, [root.path().join("campaign-other-made-up.html")]);
+    assert_eq!(pages, [root.path().join("campaign-other-synthetic.html")]);
     assert_eq!(fs::read_to_string(&page[0]).unwrap(), html);
     // Each keeps its name when it is regenerated.
     assert_eq!(of_nights(&file).unwrap(), page);
@@ -151,7 +151,7 @@ fn campaigns_that_share_a_file_have_a_page_each() {
         .iter()
         .map(|page| page.file_name().unwrap().to_string_lossy().into_owned())
         .collect();
-    assert_eq!(names, ["campaign-made-up.html", "campaign-other.html"]);
+    assert_eq!(names, ["campaign-synthetic.html", "campaign-other.html"]);
     assert!(
         !root.path().join("campaign.html").exists(),
         "it would stay as it was"

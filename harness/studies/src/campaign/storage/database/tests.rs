@@ -236,14 +236,14 @@ fn a_version_1_database_is_upgraded_without_data_loss() {
     drop(old);
     let directories = Nights::open(&path)
         .unwrap()
-        .folders("made-up", "2026-01-30")
+        .folders("synthetic", "2026-01-30")
         .unwrap();
     assert!(directories.is_empty());
     let mut database = Nights::create(&path).unwrap();
     assert_eq!(rows(&path), kept);
     database.merge(&parts).unwrap();
     assert_eq!(
-        database.folders("made-up", "2026-01-31").unwrap(),
+        database.folders("synthetic", "2026-01-31").unwrap(),
         ["b", "c", "d"].map(PathBuf::from)
     );
 }
