@@ -25,7 +25,7 @@ pub(super) fn record(plan: &Plan, unit: &Unit, verdict: RunVerdict, name: &str) 
         jobs: 1,
         run: None,
     };
-    let mut record = Record::without_results(plan, unit, "synthetic", at);
+    let mut record = Record::without_results(plan, unit, "invented", at);
     record.verdict = verdict;
     let (claim, read_mode) = ("linearizable".to_owned(), "log".to_owned());
     record.claims = vec![Judged {

@@ -151,7 +151,7 @@ fn campaigns_that_share_a_file_have_a_page_each() {
         .iter()
         .map(|page| page.file_name().unwrap().to_string_lossy().into_owned())
         .collect();
-    assert_eq!(names, ["campaign-synthetic.html", "campaign-other.html"]);
+    assert_eq!(names, ["campaign-other.html", "campaign-synthetic.html"]);
     assert!(
         !root.path().join("campaign.html").exists(),
         "it would stay as it was"
