@@ -156,10 +156,17 @@ impl Tracker<'_> {
     }
 }
 
-/// What a replay says about the bug at a position. Its symptom says nothing if it belongs to another bug.
+/// What a replay says about the bug at a position. Its symptom says nothing if it may belong to another bug.
 fn outcome((ledger, at): (&Ledger, usize), results: &RunResults, target: TargetId, build: &Build) -> Replay {
     let bug = &ledger.bugs[at];
-    let is_own = |occurrence| {
+    let is_own = |occurrence: &Occurrence| {
+        let mut others = ledger
+            .bugs
+            .iter()
+            .filter(|it| it.id != bug.id && it.system == bug.system);
+        let is_ambiguous = occurrence.symptom.is_vague()
+            && !bug.identity.symptom.is_vague()
+            && others.any(|it| it.is_open() && it.has_symptom(occurrence, build));
         let clues = Clues {
             system: &bug.system,
             occurrence,
@@ -169,7 +176,7 @@ fn outcome((ledger, at): (&Ledger, usize), results: &RunResults, target: TargetI
             replayed: Some(&bug.id),
             alternates: &[],
         };
-        ledger.find(clues) == Some(at)
+        !is_ambiguous && ledger.find(clues) == Some(at)
     };
     let found = Occurrence::all(results);
     match bug.identity.replayed(results, &bug.faults, build) {

@@ -143,6 +143,8 @@ impl Ledger {
                 !bug.faults.is_empty() && bug.preceding.is_disjoint(&found.preceding),
                 !bug.is_open(),
                 !bug.has_symptom(found, build),
+                // An ambiguous symptom is no evidence for a bug if a precise one has shown another.
+                found.symptom.is_vague() && !bug.tonight.is_present(),
                 seen.replayed != Some(&bug.id),
                 test.as_ref().is_some_and(|it| !bug.tests.contains(it)),
                 !bug.targets.contains(&seen.target),

@@ -241,7 +241,7 @@ impl Bug {
             _ if self.faults.is_empty() => {}
             Some(needs) => self.faults.extend(needs.iter().cloned()),
             None if self.faults.is_disjoint(&found.preceding) => {
-                self.faults.extend(found.suspects.iter().cloned())
+                self.faults.extend(found.suspects.iter().cloned());
             }
             None => {}
         }

@@ -231,7 +231,7 @@ mod tests {
         let run = |ok, gaps: &[&str]| {
             let mut results = samples::run(&[]);
             results.ops.ok = ok;
-            results.assessment.gaps = gaps.iter().map(|it| Gap::new(*it, "", None)).collect();
+            results.assessment.gaps = gaps.iter().map(|it| Gap::new(it, "", None)).collect();
             results
         };
         let mut test = Reproducer::of_unit(&synthetic::plan("2026-01-01", 2).units[0]);

@@ -266,7 +266,7 @@ fn a_corrupt_or_foreign_result_is_rejected_with_its_file_name() {
         format!("{line}\n{}\n", sha256(line.as_bytes()))
     };
     let cases = [
-        (good.replacen("invented", "made uq", 1), "corrupt"),
+        (good.replacen("invented", "invemted", 1), "corrupt"),
         (good[..good.len() / 2].to_owned(), "corrupt"),
         (String::new(), "corrupt"),
         (other_unit, "belongs to the unit"),
