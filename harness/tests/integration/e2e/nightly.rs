@@ -112,7 +112,7 @@ fn a_bug_is_followed_across_the_builds_of_one_day() {
     );
     assert_eq!(
         states(&night(&workspace, "alarm", "--build c4", 0)),
-        ["fixed", "open"]
+        ["open", "fixed"]
     );
 
     let id = found[0]["id"].as_str().unwrap();
@@ -165,12 +165,12 @@ fn one_night_never_mixes_builds_and_only_the_examples_of_open_bugs_outlive_it() 
         &["another build"],
     );
 
-    assert!(workspace.path("a/bugs").exists());
+    assert!(workspace.path("a/runs").exists());
     workspace.expect("campaign merge a -o nights.sqlite --keep-days 30", 0);
-    assert!(!workspace.path("a/bugs").exists());
+    assert!(!workspace.path("a/runs").exists());
     assert_contains(
         &workspace.expect("campaign status nights.sqlite", 1),
-        &["splitbrain repro a/runs/"],
+        &["splitbrain repro a/bugs/"],
     );
 }
 
