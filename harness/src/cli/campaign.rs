@@ -423,6 +423,12 @@ fn close(args: &CloseArgs) -> Result<Exit> {
         true => args.database.join("nights.sqlite"),
         false => args.database.clone(),
     };
+    if !database.is_file() {
+        return Err(Failure::Usage(format!(
+            "{} does not exist; give a campaign database, or its directory, such as nights/NAME",
+            database.display()
+        )));
+    }
     let (campaign, original) = (args.campaign.as_deref(), args.duplicate_of.as_deref());
     let sentence = crate::campaign::close(&database, campaign, &args.id, original)?;
     output::print(&output::paragraph(&sentence, 0, output::width()));

@@ -192,6 +192,12 @@ impl CampaignFile {
     /// As [`Self::read`], and if the system is invalid.
     pub fn open(subject: &Path, budget: Option<Span>) -> Result<Self> {
         if !names_system(subject) {
+            if !subject.exists() {
+                return Err(Failure::Usage(format!(
+                    "{} does not exist; give a campaign file, a system file or the name of a system",
+                    subject.display()
+                )));
+            }
             let mut file = Self::read(subject)?;
             if file.hunt.iter().any(|it| it.budget.is_none()) {
                 file.budget = file.budget.or(budget);

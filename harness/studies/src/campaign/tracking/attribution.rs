@@ -244,8 +244,11 @@ fn keep_evidence(bug: &mut Bug, night: &str, seen: &Observation<'_>) {
         bug.add_fallback(&found.reproducer);
     }
     if let Some(run) = &found.run {
-        if bug.example.is_none() {
+        // The report gives the rate of the reproducer, so its run is the better example of a regression.
+        if bug.example.is_none() || bug.state == State::Regressed && found.replayed.as_ref() == Some(&bug.id)
+        {
             set_example(bug, run);
+            bug.summary.clone_from(&occurrence.summary);
         }
         let candidate = (run.clone(), occurrence.clone(), found.reproducer.clone());
         bug.tonight.candidate.get_or_insert(candidate);

@@ -54,7 +54,7 @@ pub(crate) struct Bug {
     /// The bugs that the user has marked as its duplicates.
     #[serde(default)]
     duplicates: Vec<Identity>,
-    /// The finding of its first run.
+    /// The finding of the run with which it appeared or returned.
     pub(crate) summary: String,
     /// The faults that provoke it. It is empty if the bug occurs without any.
     pub(crate) faults: Faults,

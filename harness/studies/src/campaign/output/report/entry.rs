@@ -219,6 +219,9 @@ impl Entry {
         if self.bisect.is_some() && self.last_good_build.is_none() {
             text += " No earlier build had enough clean runs to count as good.";
         }
+        if self.bisect.is_some() && revision(&self.first_bad_build).is_none() {
+            text += " To get commits in the `bisect` command, pass --build COMMIT every night.";
+        }
         if self.names_targets && !self.targets.is_empty() {
             text += &format!(" It is tracked on: {}.", self.targets.join("; "));
         }
@@ -307,8 +310,9 @@ fn status(bug: &Bug) -> String {
             format!("Not seen in this campaign run, but this build has shown it; {rate}.")
         }
         _ if !tonight.replays.is_empty() || bug.clean_counts().1 > 0 => format!(
-            "Last seen on {}. It has {clean} since, which is too few to call it fixed; {rate}.",
-            bug.last_seen
+            "Last seen on {}. It has {clean} since, but a fix needs about {} replays, because {rate}. Later nightly runs add more.",
+            bug.last_seen,
+            bug.replays_needed()
         ),
         _ => format!(
             "Last seen on {}, and not replayed: that needs a plan with its system, the database, and enough budget.",

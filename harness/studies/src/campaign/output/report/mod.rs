@@ -235,7 +235,7 @@ impl Report {
                     entry.has_expired = true;
                     let date = date_of(worsened);
                     format!(
-                        "the known issue {id} does not cover that its bug regressed or spread on {date}; fix the bug, or add \
+                        "the known issue {id} predates a regression or a spread of its bug on {date}; fix the bug, or add \
                          `renewed = {date}` to its entry"
                     )
                 }
@@ -320,7 +320,7 @@ impl Report {
 
     /// Whether no bug stands for a signature, as for mutants and unconfirmed findings.
     pub(crate) fn needs_signature(&self, it: &Sighting) -> bool {
-        it.planted || it.signature.is_unconfirmed() || self.bugs.is_empty()
+        it.planted || it.signature.is_unconfirmed() && !it.tonight.is_empty() || self.bugs.is_empty()
     }
 
     /// The word for the state of a bug.
