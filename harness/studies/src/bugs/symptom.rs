@@ -148,9 +148,14 @@ impl Symptom {
         self.is(FindingKind::Violation)
     }
 
+    /// Whether it is a failed assertion or test command, or a forbidden line.
+    pub(crate) fn is_assertion(&self) -> bool {
+        self.is(FindingKind::Assertion)
+    }
+
     /// Whether it names its cause, so that different bugs do not share it.
     pub(crate) fn is_specific(&self) -> bool {
-        self.is(FindingKind::Assertion) || self.crash_message().is_some()
+        self.is_assertion() || self.crash_message().is_some()
     }
 
     fn crash_message(&self) -> Option<&str> {
@@ -183,9 +188,7 @@ impl Symptom {
 
     /// Whether both are different lines that match one forbidden pattern.
     pub(crate) fn is_other_line(&self, other: &Self) -> bool {
-        self.is(FindingKind::Assertion)
-            && !self.matches(other)
-            && self.without_message() == other.without_message()
+        self.is_assertion() && !self.matches(other) && self.without_message() == other.without_message()
     }
 
     /// Whether it matches symptoms that do not match each other.

@@ -96,9 +96,16 @@ impl Search<'_> {
             true => self.stated_failover_time,
             false => self.pacing.failover_time(),
         };
+        // A known assertion or forbidden line would end every run before it has tested anything else.
+        let found = self.findings.iter().flat_map(|it| &it.bugs);
+        let stops = !found.chain(&self.known_bugs).any(|it| it.symptom.is_assertion());
         let mut command = run_command()?;
         command
-            .args(["--coverage", "--stop-on-violation", &format!("--speed={speed}")])
+            .args([
+                "--coverage",
+                &format!("--stop-on-violation={stops}"),
+                &format!("--speed={speed}"),
+            ])
             .args(&self.arguments)
             .args(fitted.arguments(&self.faults(&trial), first_node)?)
             .args(failover_time.map(|time| format!("--failover-time={time}")))
