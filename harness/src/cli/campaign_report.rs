@@ -86,7 +86,9 @@ impl Reporting {
         }
         let sentence = output::paragraph(&report.gate_sentence(self.fail_on), 0, output::width());
         match self.outputs.json {
-            true => output::note(sentence.trim_end()),
+            // Otherwise, the verdict and the exit code would contradict each other.
+            true if exit != crate::run::exit(report.verdict()) => output::note(sentence.trim_end()),
+            true => {}
             false => output::print(&format!("\n{sentence}")),
         }
         Ok(exit)
