@@ -50,10 +50,11 @@ fn a_stale_read_names_the_node_that_answered_its_role_its_term_and_the_fault() {
     let state = match wrong.role.as_deref() {
         Some(role) => {
             assert_eq!(role, "leader", "{said}");
-            // A later term is proven by an acknowledged update, which only a stale read must follow.
-            match claim.anomaly.as_deref() == Some("stale-read") || wrong.text.contains("still") {
-                true => "still leading",
-                false => "leading",
+            // Whether an update of a later term was acknowledged before this read is a race.
+            if wrong.text.contains("still") {
+                "still leading"
+            } else {
+                "leading"
             }
         }
         None => {
