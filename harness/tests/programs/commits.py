@@ -13,6 +13,8 @@ from pathlib import Path
 from typing import Any
 
 BUGS = Path(sys.argv[2]).read_text().split()
+if "no-start" in BUGS:
+    sys.exit("unknown setting")
 LOCK = threading.Lock()
 values: dict[str, int] = {}
 writes = 0

@@ -224,6 +224,37 @@ fn a_campaign_plans_itself_and_its_bug_can_be_closed() {
 }
 
 #[test]
+#[ignore = "needs Python; run make test-systems"]
+fn a_build_that_does_not_start_is_reported_once() {
+    let workspace = store();
+    assert_eq!(states(&night(&workspace, "loss", "--build c1", 1)), ["new"]);
+    workspace.write("commit", "no-start");
+    let output = workspace.expect("campaign nightly store.toml --budget 1m --build c2", 4);
+    assert_contains(
+        &output,
+        &[
+            "⊘ node crashed",
+            "? not seen ",
+            "The gate failed: this build has 1 bug",
+        ],
+    );
+    let status = workspace
+        .command("campaign status nights/store/nights.sqlite --json")
+        .output();
+    let status: Value = serde_json::from_slice(&status.unwrap().stdout).unwrap();
+    let bugs = status["bugs"].as_array().unwrap();
+    assert_eq!(states(bugs), ["new", "open"]);
+    assert_contains(bugs[0]["status"].as_str().unwrap(), &["failed to start"]);
+    assert_contains(
+        bugs[1]["status"].as_str().unwrap(),
+        &["the cluster does not start"],
+    );
+    for unwanted in ["unconfirmed", "harness error", "repeating bug"] {
+        assert!(!output.contains(unwanted), "{output}");
+    }
+}
+
+#[test]
 fn init_writes_the_campaign_that_a_system_gets_and_overwrites_nothing() {
     let workspace = store();
     workspace.expect("init campaign ci/nightly.toml --system store.toml", 0);

@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use serde::Deserialize;
-use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::assessment::{Assessment, Finding};
 use splitbrain_reports::results::{OpCounts, RunResults, RunVerdict};
 
 use super::builds::Target;
@@ -124,6 +124,29 @@ impl Tracker<'_> {
     }
 }
 
+/// The results of a run of a hunt, unless a signal may have ended its nodes.
+fn uninterrupted(run: &Path) -> Option<RunResults> {
+    results_in(run).filter(|it| !it.interrupted)
+}
+
+/// Whether the run of a hunt's finding has confirmed it. A hunt does not confirm a failed start, but a campaign
+/// tracks it as a bug.
+fn is_confirmed_by_run(finding: &Finding) -> bool {
+    let run = finding.run.as_deref().and_then(uninterrupted);
+    run.is_some_and(|run| run.assessment.confirmed().any(|it| it.covers(finding)))
+}
+
+/// The errors of a hunt's runs, except the crashes that are its findings.
+fn errors(record: &hunt::Record) -> impl Iterator<Item = String> {
+    let is_finding =
+        |it: RunResults| it.assessment.errors.is_empty() && it.assessment.confirmed().next().is_some();
+    let failed = record
+        .failed
+        .iter()
+        .filter(move |it| !uninterrupted(&it.run).is_some_and(is_finding));
+    failed.map(|it| format!("{}: {}", it.run.display(), it.reason))
+}
+
 /// The results of a hunt as those of a unit. With a finding, they are based on the run that showed it.
 pub(crate) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
     #[derive(Deserialize)]
@@ -135,9 +158,16 @@ pub(crate) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
     }
     let record: hunt::Record = parse_json(&output.stdout)?;
     let Observed {
-        assessment,
+        mut assessment,
         interrupted,
     } = parse_json(&output.stdout)?;
+    for finding in assessment
+        .findings
+        .iter_mut()
+        .filter(|it| !it.confirmed && is_confirmed_by_run(it))
+    {
+        (finding.confirmed, finding.caveat) = (true, None);
+    }
     let signals = [Exit::Interrupted, Exit::Terminated].map(|exit| Some(i32::from(exit.code())));
     // The exit code of a finding takes precedence over that of a signal.
     let was_interrupted = interrupted || signals.contains(&output.status.code());
@@ -153,11 +183,7 @@ pub(crate) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
         results.assessment.limits = assessment.limits;
         // A finding hides that the hunt lacks evidence, and one run's gaps are not those of the hunt.
         results.assessment.gaps = Vec::from_iter(record.evidence_gap().into_iter().chain(assessment.gaps));
-        let errors = record
-            .failed
-            .iter()
-            .map(|it| format!("{}: {}", it.run.display(), it.reason));
-        results.assessment.errors.extend(errors);
+        results.assessment.errors.extend(errors(&record));
         return Some(results);
     }
 
@@ -167,7 +193,10 @@ pub(crate) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
         _ if was_interrupted && assessment.findings.is_empty() => {
             (RunVerdict::Unknown, INTERRUPTED.to_owned())
         }
-        _ if !assessment.findings.is_empty() => (assessment.verdict(), assessment.reason()),
+        _ if !assessment.findings.is_empty() => {
+            assessment.errors.extend(errors(&record));
+            (assessment.verdict(), assessment.reason())
+        }
         // The harness or the host failed in a run.
         (None, Some(failed)) => {
             let run = failed.run.display();
@@ -239,10 +268,7 @@ mod tests {
     #[test]
     fn a_hunt_with_a_finding_keeps_its_lack_of_evidence() {
         let plan = plan("systems = [\"raft\"]", "2026-01-31").unwrap();
-        let run = tempfile::tempdir().unwrap();
-        let stored = serde_json::to_string(&crate::samples::run(&[])).unwrap();
-        std::fs::write(run.path().join("results.json"), stored).unwrap();
-        std::fs::write(run.path().join("test.json"), "{}").unwrap();
+        let run = stored(&crate::samples::run(&[]));
         for (runs, gaps) in [(0, 1), (3, 0)] {
             let found = serde_json::json!({"what": "", "reason": "", "again": "", "run": run.path()});
             let record = hunt::Record {
@@ -260,6 +286,45 @@ mod tests {
                 gaps
             );
         }
+    }
+
+    /// A directory with the results of a run.
+    fn stored(results: &RunResults) -> tempfile::TempDir {
+        let run = tempfile::tempdir().unwrap();
+        std::fs::write(
+            run.path().join("results.json"),
+            serde_json::to_string(results).unwrap(),
+        )
+        .unwrap();
+        std::fs::write(run.path().join("test.json"), "{}").unwrap();
+        run
+    }
+
+    #[test]
+    fn a_failed_start_is_a_confirmed_crash_that_hides_no_error() {
+        let plan = plan("systems = [\"raft\"]", "2026-01-31").unwrap();
+        let mut crash = Finding::crash("n1", None, "n1 exited");
+        let run = stored(&crate::samples::run(std::slice::from_ref(&crash)));
+        crash.mark_unconfirmed("no client had been served");
+        crash.run = Some(run.path().to_owned());
+        let failed = [
+            (run.path(), "n1 exited"),
+            (Path::new("other"), "the disk is full"),
+        ];
+        let failed =
+            failed.map(|(run, reason)| serde_json::json!({"run": run, "reason": reason, "times": 1}));
+        let mut json = serde_json::to_value(hunt::Record::default()).unwrap();
+        json["failed"] = failed.to_vec().into();
+        json["assessment"] = serde_json::to_value(crate::samples::run(&[crash]).assessment).unwrap();
+        let output = Output {
+            status: ExitStatus::from_raw(3 << 8),
+            stdout: json.to_string().into_bytes(),
+            stderr: Vec::new(),
+        };
+        let results = results(&plan.units[2], &output).unwrap();
+        assert!(results.assessment.findings[0].confirmed);
+        assert_eq!(results.assessment.errors, ["other: the disk is full"]);
+        assert!(!results.reason.contains("unconfirmed"), "{}", results.reason);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use splitbrain_reports::build::Build;
-use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use super::pool::Pool;
 use super::tracker::{Interruption, Tracker};
@@ -120,7 +120,9 @@ impl Tracker<'_> {
         };
         let bug = &ledger.bugs[at];
         self.verify_build(target, child)?;
-        let (outcome, problem) = match child.stored() {
+        let stored = child.stored();
+        let is_failed_start = stored.as_ref().is_some_and(|it| is_failed_start(&it.results));
+        let (outcome, problem) = match stored {
             Some(mut run) => {
                 self.add_extra_run(bug, target, (&run.results, &run.directory), |_| false)?;
                 let test = bug.reproducers.iter().find(|it| it.id() == replay.reproducer);
@@ -149,6 +151,7 @@ impl Tracker<'_> {
             target: target.key(),
             outcome,
             problem: (outcome == Replay::Inconclusive).then(|| output::shortened(&problem)),
+            is_failed_start,
             nonce: draw_seed(),
             wall_ms: child.duration.as_millis() as u64 / parallel as u64,
         })
@@ -184,6 +187,11 @@ fn outcome((ledger, at): (&Ledger, usize), results: &RunResults, target: TargetI
         Replay::Clean => Replay::Clean,
         Replay::Failed | Replay::Inconclusive => Replay::Inconclusive,
     }
+}
+
+fn is_failed_start(results: &RunResults) -> bool {
+    results.system_error == Some(SystemError::NoStart)
+        || Occurrence::all(results).iter().any(|it| it.is_failed_start)
 }
 
 /// The reason for a replay that is neither a failure nor clean.
@@ -230,9 +238,11 @@ fn missing(bug: &Bug, was_open: bool, reproducer: &Reproducer, target: TargetId)
     let tonight = &bug.tonight;
     let wanted = match () {
         () if tonight.count(target, Replay::Failed) > 0 || bug.state == State::Closed => 0,
+        () if tonight.unstarted_targets.contains(&target) => 0,
         () if tonight.known_bad_targets.contains(&target) => CHECKS_MAX,
         () if tonight.bad_targets.contains(&target) => COMPARISONS_MAX,
         () if was_open => return bug.replays_missing(reproducer, target) as usize,
+        () if bug.is_failed_start => 1,
         () => CHECKS_MAX.min(reproducer.rate.clean_runs_needed(REGRESSION_RISK) as usize),
     };
     wanted.saturating_sub(tonight.count(target, Replay::Clean))

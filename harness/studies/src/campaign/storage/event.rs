@@ -129,6 +129,9 @@ pub(crate) struct Replayed {
     pub(crate) outcome: Replay,
     /// Why it is inconclusive.
     pub(crate) problem: Option<String>,
+    /// Whether its cluster did not start.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_failed_start: bool,
     /// Distinguishes replays that are otherwise equal.
     pub(crate) nonce: u64,
     /// Its duration, divided by the number of parallel runs.

@@ -65,7 +65,7 @@ pub(crate) struct Bug {
     pub(super) preceding: Faults,
     /// Whether it has only ever prevented the start of the cluster.
     #[serde(default)]
-    pub(super) is_failed_start: bool,
+    pub(crate) is_failed_start: bool,
 
     pub(crate) first_seen: String,
     pub(crate) last_seen: String,
@@ -116,6 +116,8 @@ pub(crate) struct Activity {
     pub(crate) spread: BTreeSet<String>,
     /// The targets on which it is replayed. It is fixed when it is fixed on all of them.
     pub(crate) targets: Vec<TargetId>,
+    /// Those of them whose cluster does not start, so that a replay would test nothing.
+    pub(crate) unstarted_targets: BTreeSet<TargetId>,
     /// The target, the reproducer and the outcome of each replay.
     pub(crate) replays: Vec<(TargetId, String, Replay)>,
     /// Why a replay was inconclusive.
@@ -216,9 +218,11 @@ impl Bug {
         !replayed.is_empty() && self.targets.iter().any(|it| !replayed.contains(it))
     }
 
-    /// Whether it still needs a reproducer that fails reliably.
+    /// Whether it still needs a reproducer that fails reliably. Every test reproduces a failed start.
     pub(crate) fn needs_reproducer(&self) -> bool {
-        self.investigations < INVESTIGATIONS_MAX && !self.reproducers.iter().any(Reproducer::is_reliable)
+        !self.is_failed_start
+            && self.investigations < INVESTIGATIONS_MAX
+            && !self.reproducers.iter().any(Reproducer::is_reliable)
     }
 
     /// Whether it needs that, or its faults are only suspects.

@@ -15,8 +15,11 @@ use super::targets::{TargetId, Targets};
 use crate::bugs::Replay;
 use crate::campaign::execution::builds::{Builds, Target};
 use crate::campaign::planning::plan::Unit;
-use crate::campaign::storage::event::{CleanRuns, Event};
+use crate::campaign::storage::event::{CleanRuns, Event, Replayed};
 use crate::campaign::storage::results::Night;
+
+/// A target is not replayed after this many failed starts, until it has started.
+const FAILED_STARTS_MAX: usize = 2;
 
 /// The bugs of a campaign after some nightly run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -45,6 +48,24 @@ pub(super) struct Context<'a> {
     pub(super) units: BTreeMap<&'a str, &'a Unit>,
     /// Whether release 4c60f84 or an earlier one executed it.
     pub(super) is_of_earlier_release: bool,
+}
+
+impl Context<'_> {
+    fn replays(&self) -> impl Iterator<Item = &Replayed> {
+        self.events.iter().filter_map(|event| match event {
+            Event::Replayed(replay) => Some(replay),
+            _ => None,
+        })
+    }
+
+    /// Whether a target has failed to start repeatedly, and has not started in any replay or unit.
+    fn never_starts(&self, target: &Target) -> bool {
+        let (key, mut units) = (target.key(), self.night.clean_records());
+        let replays = Vec::from_iter(self.replays().filter(|it| it.target == key));
+        replays.len() >= FAILED_STARTS_MAX
+            && replays.iter().all(|it| it.is_failed_start)
+            && !units.any(|(unit, record)| record.load_ms > 0 && Target::of(unit) == *target)
+    }
 }
 
 impl Ledger {
@@ -171,10 +192,7 @@ impl Ledger {
     }
 
     fn add_replays(&mut self, context: &Context<'_>) {
-        let mut replays = Vec::from_iter(context.events.iter().filter_map(|event| match event {
-            Event::Replayed(replay) => Some(replay),
-            _ => None,
-        }));
+        let mut replays = Vec::from_iter(context.replays());
         replays.sort_by_key(|it| it.outcome != Replay::Failed);
         for replay in replays {
             let Some(at) = self.position(&replay.bug) else {
@@ -186,7 +204,11 @@ impl Ledger {
                 bug.confirm(target, &build, context.name);
             }
             bug.add_replay(&replay.reproducer, replay.outcome, target, &build);
-            bug.tonight.problem = bug.tonight.problem.take().or(replay.problem.clone());
+            let problem = match replay.is_failed_start {
+                true => Some("the cluster did not start".to_owned()),
+                false => replay.problem.clone(),
+            };
+            bug.tonight.problem = bug.tonight.problem.take().or(problem);
             context.name.clone_into(&mut bug.last_replayed);
         }
     }
@@ -221,6 +243,10 @@ impl Ledger {
             if is_fixed && bug.is_open() && !bug.tonight.is_present() {
                 (bug.state, bug.fixed_on) = (State::Fixed, Some(context.name.to_owned()));
             }
+            let unstarted = targets
+                .iter()
+                .filter(|it| context.never_starts(self.targets.target(**it)));
+            bug.tonight.unstarted_targets = unstarted.copied().collect();
             bug.tonight.targets = targets;
             if let Some(target) = bug
                 .tonight

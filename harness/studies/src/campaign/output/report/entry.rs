@@ -294,9 +294,17 @@ fn status(bug: &Bug) -> String {
                 "A target that showed it is no longer tested, and it has {clean} on the others; {rate} before."
             )
         }
+        (State::Fixed, _) if bug.is_failed_start => "The cluster has started again.".to_owned(),
         (State::Fixed, _) => format!("Fixed after {clean}; {rate} before."),
         (State::Closed, _) => format!("Closed with `campaign close`; last seen on {}.", bug.last_seen),
         (State::Quiet, _) => format!("Not seen since {}, before builds were recorded.", bug.last_seen),
+        _ if bug.is_failed_start && tonight.runs > 0 => "The cluster failed to start.".to_owned(),
+        _ if !tonight.is_present() && !tonight.unstarted_targets.is_empty() => {
+            format!(
+                "Last seen on {}, and not tested, because the cluster does not start.",
+                bug.last_seen
+            )
+        }
         _ if !tonight.spread.is_empty() => {
             let places = Vec::from_iter(tonight.spread.iter().map(String::as_str));
             format!("It has spread to: {}.", places.join("; "))

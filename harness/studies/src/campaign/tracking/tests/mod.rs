@@ -161,6 +161,7 @@ impl Story {
                 target,
                 outcome,
                 problem: (outcome == Replay::Inconclusive).then(|| "unknown read mode".to_owned()),
+                is_failed_start: false,
                 nonce,
                 wall_ms: 0,
             }));

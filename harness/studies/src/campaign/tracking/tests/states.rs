@@ -85,6 +85,37 @@ fn a_failed_start_is_fixed_by_a_successful_one_even_on_its_build() {
 }
 
 #[test]
+fn no_bug_is_replayed_on_a_build_that_has_never_started() {
+    for (failed_starts, has_unit_started, is_replayed) in
+        [(1, false, true), (2, false, false), (2, true, true)]
+    {
+        let mut story = with_loss(4, 4);
+        let bug = story.ledger_of(2).bugs.remove(0);
+        let (night, events) = story.on("broken").nights.last_mut().unwrap();
+        events.retain(|it| !matches!(it, Event::Clean(_)));
+        for record in night.records.iter_mut().flatten() {
+            record.load_ms = has_unit_started.into();
+        }
+        events.extend((0..failed_starts).map(|nonce| {
+            Event::Replayed(Replayed {
+                bug: "another".to_owned(),
+                reproducer: String::new(),
+                target: bug.reproducers[0].target.key(),
+                outcome: Replay::Inconclusive,
+                problem: None,
+                is_failed_start: true,
+                nonce,
+                wall_ms: 0,
+            })
+        }));
+        let text = story.report("").text(200);
+        assert!(text.contains("? not seen "), "{text}");
+        assert_eq!(text.contains("because the cluster does not start"), !is_replayed);
+        assert_eq!(story.replay(Replay::Clean) > 0, is_replayed);
+    }
+}
+
+#[test]
 fn a_closed_bug_is_not_replayed_and_regresses_when_it_is_seen() {
     let mut story = with_loss(4, 4);
     let id = story.ledger_of(2).bugs.remove(0).id;
