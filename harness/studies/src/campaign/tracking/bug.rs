@@ -255,7 +255,7 @@ impl Bug {
     /// Records that the build of a target in this nightly run has the bug.
     pub(super) fn confirm(&mut self, target: TargetId, build: &Build, night: &str) {
         if !self.is_open() {
-            self.last_good_build = self.evidence.fixed_build(target, build);
+            self.last_good_build = self.last_fixed_build(target, build);
             (self.state, self.first_bad_build, self.example) = (State::Regressed, build.clone(), None);
             self.investigations = self.investigations.min(1);
             night.clone_into(&mut self.changed);

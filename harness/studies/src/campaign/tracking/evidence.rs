@@ -12,6 +12,8 @@ use crate::bugs::{Checks, FailureRate, Occurrence, Replay};
 
 /// A bug is absent when its clean runs would occur with at most this probability if it were present.
 const RISK: f64 = 0.01;
+/// The same for the good build of a bisection.
+pub(super) const GOOD_BUILD_RISK: f64 = 0.05;
 /// A type of fault counts as passed after this many clean runs of a hunt, whose schedules vary, or one of a planned test.
 const HUNT_RUNS_PASSED: u32 = 3;
 /// Stands for the time before the first fault, which every run has.
@@ -40,14 +42,6 @@ struct CleanReplay {
 }
 
 impl Evidence {
-    /// The build on which a target first had clean runs after the bug, unless that is the `bad` one.
-    pub(super) fn fixed_build(&self, target: TargetId, bad: &Build) -> Option<Build> {
-        let replays = self.clean_replays.iter().map(|it| (it.target, &it.build));
-        let runs = self.clean_runs.iter().map(|it| (it.0, &it.1));
-        let mut builds = replays.chain(runs).filter(|it| it.0 == target);
-        builds.next().map(|it| it.1.clone()).filter(|it| it != bad)
-    }
-
     /// Adds the bad builds of a duplicate, and discards the clean runs.
     pub(super) fn restart(&mut self, duplicate: Self) {
         self.bad_builds.extend(duplicate.bad_builds);
@@ -186,18 +180,19 @@ impl Bug {
         self.reproducers.iter().map(chance).product()
     }
 
-    fn clean_runs_on(&self, target: TargetId) -> u32 {
+    fn clean_runs(&self, is_selected: impl Fn(TargetId, &Build) -> bool) -> u32 {
         let runs = self.evidence.clean_runs.iter();
-        runs.filter(|it| it.0 == target).map(|it| it.2).sum()
+        runs.filter(|it| is_selected(it.0, &it.1)).map(|it| it.2).sum()
     }
 
-    /// The probability of all clean runs on a target if the bug were still present.
-    fn chance_on(&self, target: TargetId) -> f64 {
-        let chance = self.chance_of_replays(|it| it.target == target, Reproducer::rate_for_fix)
+    /// The probability of the clean runs on a target if the bug were still present: those of one build, or of all.
+    fn chance_on(&self, target: TargetId, build: Option<&Build>) -> f64 {
+        let is_selected = |on: TargetId, of: &Build| on == target && build.is_none_or(|it| it == of);
+        let chance = self.chance_of_replays(|it| is_selected(it.target, &it.build), Reproducer::rate_for_fix)
             * self
                 .evidence
                 .planned_rate
-                .chance_of_clean(self.clean_runs_on(target));
+                .chance_of_clean(self.clean_runs(is_selected));
         // One successful start is enough.
         if self.is_failed_start && chance < 1.0 {
             0.0
@@ -208,7 +203,17 @@ impl Bug {
 
     /// Whether a target has enough clean runs.
     pub(crate) fn is_fixed_on(&self, target: TargetId) -> bool {
-        self.chance_on(target) <= RISK
+        self.chance_on(target, None) <= RISK
+    }
+
+    /// The latest build before a regression that has enough clean runs of its own. An earlier build may lack the fix, and a
+    /// later one may have the regression.
+    pub(super) fn last_fixed_build(&self, target: TargetId, bad: &Build) -> Option<Build> {
+        let runs = self.evidence.clean_runs.iter().map(|it| &it.1);
+        let mut builds = runs.chain(self.evidence.clean_replays.iter().map(|it| &it.build));
+        builds
+            .rfind(|it| *it != bad && self.chance_on(target, Some(*it)) <= GOOD_BUILD_RISK)
+            .cloned()
     }
 
     /// How many more clean replays of a reproducer show that it is fixed on a target.
@@ -218,7 +223,7 @@ impl Bug {
         rate.runs += replays
             .filter(|it| it.target == target && it.reproducer == id)
             .count() as u32;
-        let missing = rate.clean_runs_needed(RISK / self.chance_on(target));
+        let missing = rate.clean_runs_needed(RISK / self.chance_on(target, None));
         if self.is_failed_start {
             missing.min(1)
         } else {
@@ -232,7 +237,7 @@ impl Bug {
             let replays = self.evidence.clean_replays.iter();
             (
                 replays.filter(|it| it.target == *target).count(),
-                self.clean_runs_on(*target),
+                self.clean_runs(|on, _| on == *target),
             )
         };
         let fewest = self.tonight.targets.iter().map(counts).min();

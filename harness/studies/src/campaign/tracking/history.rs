@@ -4,11 +4,10 @@ use serde::{Deserialize, Serialize};
 use splitbrain_reports::build::Build;
 
 use super::bug::Bug;
+use super::evidence::GOOD_BUILD_RISK;
 use super::targets::TargetId;
 use crate::bugs::{Checks, FailureRate};
 
-/// A build is good when its clean runs would occur with at most this probability if it had the bug.
-const RISK: f64 = 0.05;
 /// How many builds of each target are kept.
 const BUILDS_MAX: usize = 20;
 
@@ -51,7 +50,7 @@ impl History {
         let good = self.0.iter().rev().filter(is_earlier).find(|tested| {
             let runs = tested.runs.iter().filter(|it| bug.could_show_in(&it.0));
             clean += runs.map(|it| it.1).sum::<u32>();
-            bug.is_failed_start || rate.chance_of_clean(clean) <= RISK
+            bug.is_failed_start || rate.chance_of_clean(clean) <= GOOD_BUILD_RISK
         });
         good.map(|it| it.build.clone())
             .filter(|it| *it != Build::default())

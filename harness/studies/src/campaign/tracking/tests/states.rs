@@ -151,6 +151,31 @@ fn a_build_is_good_only_with_enough_runs_for_the_failure_rate() {
 }
 
 #[test]
+fn the_good_build_of_a_regression_has_enough_runs_of_its_own() {
+    let good = |has_replays: bool| {
+        let mut story = with_loss(4, 8);
+        // Each build has two clean runs with a kill, which it could also pass with the bug.
+        story.on("unfixed").on("fix");
+        if has_replays {
+            story.replay(Replay::Clean);
+        }
+        for build in ["a", "b", "c", "d"] {
+            story.on(build);
+        }
+        story.expect(&[State::Fixed], Exit::Pass);
+        story.on("revert").replay(Replay::Failed);
+        story.expect(&[State::Regressed], Exit::Violation);
+        story
+            .report("")
+            .bugs
+            .remove(0)
+            .last_good_build
+            .and_then(|it| it.label)
+    };
+    assert_eq!([true, false].map(good), [Some("fix".to_owned()), None]);
+}
+
+#[test]
 fn a_reproducer_that_no_longer_runs_leaves_its_bug_open() {
     let mut story = with_loss(4, 4);
     assert_eq!(story.on("fix").replay(Replay::Inconclusive), 2);
