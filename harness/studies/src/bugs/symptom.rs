@@ -97,18 +97,20 @@ impl Symptom {
         }
     }
 
-    /// Whether all violations of a run are reads that miss writes. If the run ended soon after them, stale reads look
-    /// like lost writes.
-    pub(crate) fn are_all_missed_writes(results: &RunResults) -> bool {
+    /// Whether it is stale reads, and all violations of a run are reads that miss writes. If that run ended soon after
+    /// them, their writes seem to be lost.
+    pub(crate) fn may_seem_lost_in(&self, results: &RunResults) -> bool {
         let mut violations = results
             .assessment
             .confirmed()
             .filter(|it| it.kind == FindingKind::Violation);
-        violations.all(misses_writes) && !results.claims.iter().any(|claim| is_of_updates(claim, results))
+        self.reads().is_some()
+            && violations.all(misses_writes)
+            && !results.claims.iter().any(|claim| is_of_updates(claim, results))
     }
 
     /// The read mode and the claim of reads that miss writes.
-    pub(crate) fn reads(&self) -> Option<(&str, &str)> {
+    fn reads(&self) -> Option<(&str, &str)> {
         match self {
             Self::StaleReads { subject, rule } | Self::MissedWrites { subject, rule } => {
                 Some((subject, rule))

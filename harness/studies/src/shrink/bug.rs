@@ -130,10 +130,7 @@ impl Bug {
                         .iter()
                         .any(|it| it.covers(&Target::of_finding(finding)))
             }
-            // In a run that ends soon after stale reads, their writes seem to be lost.
-            Scope::Symptom => {
-                has_claim && symptom.reads().is_some() && Symptom::are_all_missed_writes(results)
-            }
+            Scope::Symptom => has_claim && symptom.may_seem_lost_in(results),
             Scope::Anomalies => {
                 has_claim && !symptom.is_specific() && !(is_stale && *symptom == Symptom::Updates)
             }

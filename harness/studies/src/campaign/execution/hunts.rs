@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use serde::Deserialize;
-use splitbrain_reports::assessment::{Assessment, Finding};
+use splitbrain_reports::assessment::{Assessment, Finding, Gap, Limit};
 use splitbrain_reports::results::{OpCounts, RunResults, RunVerdict};
 
 use super::builds::Target;
@@ -99,6 +99,10 @@ impl Tracker<'_> {
         for error in errors {
             Event::Error(format!("{}: {error}", title(unit))).store(self.directory)?;
         }
+        if let Some(results) = &results {
+            self.add_gap(unit, unexplained_gap(results))?;
+            self.add_limits(&unit.system, limits_of_continuation(&results.assessment))?;
+        }
         self.add_clean_runs_of_hunt(unit, &child.output)?;
         self.add_unfinished_hunt(unit, results.as_ref()).map(|()| results)
     }
@@ -122,6 +126,25 @@ impl Tracker<'_> {
         }
         Ok(None)
     }
+}
+
+/// The first gap of a hunt that belongs to a run without a finding, such as an unchecked history. That run may hide a bug,
+/// whatever the others have found.
+pub(super) fn unexplained_gap(hunt: &RunResults) -> Option<&Gap> {
+    let has_finding =
+        |run: &Path| results_in(run).is_some_and(|it| it.assessment.confirmed().next().is_some());
+    let mut gaps = hunt.assessment.gaps.iter();
+    gaps.find(|gap| gap.run.as_deref().is_some_and(|run| !has_finding(run)))
+}
+
+/// The limits of a further part of a hunt, and the evidence that it lacks as a whole. That is no gap, because the first
+/// part decides whether the unit has tested enough.
+fn limits_of_continuation(part: &Assessment) -> impl Iterator<Item = Limit> {
+    let gaps = part.gaps.iter().filter(|it| it.run.is_none()).map(|gap| {
+        let detail = format!("the continuation of a hunt lacks evidence: {}", gap.detail);
+        Limit::of_run(&format!("continued-{}", gap.name), detail, None)
+    });
+    gaps.chain(part.limits.iter().cloned())
 }
 
 /// The results of a run of a hunt, unless a signal may have ended its nodes.
@@ -325,6 +348,25 @@ mod tests {
         assert!(results.assessment.findings[0].confirmed);
         assert_eq!(results.assessment.errors, ["other: the disk is full"]);
         assert!(!results.reason.contains("unconfirmed"), "{}", results.reason);
+    }
+
+    #[test]
+    fn a_finding_explains_only_the_gaps_of_its_own_run() {
+        let mut hunt = crate::samples::run(&crate::samples::findings()[..1]);
+        let [failed, clean] = [&hunt, &crate::samples::run(&[])].map(stored);
+        for (name, run) in [
+            ("evidence", None),
+            ("own", Some(&failed)),
+            ("stalled", Some(&clean)),
+        ] {
+            assert_eq!(unexplained_gap(&hunt), None);
+            let mut gap = Gap::new(name, "", None);
+            gap.run = run.map(|it| it.path().to_owned());
+            hunt.assessment.gaps.push(gap);
+        }
+        assert_eq!(unexplained_gap(&hunt).unwrap().name, "stalled");
+        let limits = Vec::from_iter(limits_of_continuation(&hunt.assessment).map(|it| it.name));
+        assert_eq!(limits, ["continued-evidence"]);
     }
 
     #[test]

@@ -205,16 +205,19 @@ impl Tracker<'_> {
         let (bug, target) = (case.bug, &case.original.target);
         self.verify_build(target, child)?;
         let Some(run) = child.stored() else {
-            return Ok(());
+            if child.was_interrupted {
+                return Ok(());
+            }
+            let output = output::shortened(&child.stderr());
+            let summary = format!("a repetition of a bug's test produced no results; its output: {output}");
+            return self.add_warning("no-results", summary, &self.store_of(&bug.id));
         };
         let (build, found) = (self.builds.of(target), Occurrence::all(&run.results));
         self.add_extra_run(bug, target, (&run.results, &run.directory), |it| {
             bug.has_symptom(it, &build)
         })?;
         let mut excused = run.results.clone();
-        for test in [case.original, &candidate.test] {
-            test.excuse_gaps(&mut excused);
-        }
+        let gaps = [case.original, &candidate.test].map(|it| it.excuse_gaps(&mut excused));
         let faults = if run.results.faults.is_empty() {
             &Faults::new()
         } else {
@@ -227,6 +230,7 @@ impl Tracker<'_> {
             true => Replay::Failed,
             false => bug.identity.replayed(&excused, faults, &build),
         };
+        self.add_excused_gaps(bug, outcome, &gaps.concat())?;
         if outcome == Replay::Failed {
             candidate.test.add_failure(&run.results);
         } else if bug.state == State::New {
@@ -342,9 +346,15 @@ impl Tracker<'_> {
 
     /// Records what a trial of `shrink` showed besides the bug.
     fn add_trial(&mut self, case: &Case<'_>, results: &RunResults, run: &Path) -> Result<()> {
-        // In a run that ends soon after stale reads, their writes seem to be lost.
-        let may_be_stale =
-            case.occurrence.symptom.reads().is_some() && Symptom::are_all_missed_writes(results);
+        let may_be_stale = case.occurrence.symptom.may_seem_lost_in(results)
+            && Symptom::all(results).contains(&Symptom::Updates);
+        if may_be_stale {
+            let summary = format!(
+                "a shortened test of the bug {} ended without returning the writes that its reads missed, so they may be lost",
+                case.bug.id
+            );
+            self.add_warning(&case.bug.id, summary, run)?;
+        }
         let (target, build) = (&case.original.target, self.builds.of(&case.original.target));
         let is_expected = |it: &Occurrence| {
             case.bug.has_symptom(it, &build) || may_be_stale && it.symptom == Symptom::Updates

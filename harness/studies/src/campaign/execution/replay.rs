@@ -126,8 +126,9 @@ impl Tracker<'_> {
             Some(mut run) => {
                 self.add_extra_run(bug, target, (&run.results, &run.directory), |_| false)?;
                 let test = bug.reproducers.iter().find(|it| it.id() == replay.reproducer);
-                test.inspect(|it| it.excuse_gaps(&mut run.results));
+                let gaps = test.map_or_else(Vec::new, |it| it.excuse_gaps(&mut run.results));
                 let outcome = outcome((ledger, at), &run.results, replay.target, &self.builds.of(target));
+                self.add_excused_gaps(bug, outcome, &gaps)?;
                 (outcome, why_inconclusive(run.results))
             }
             None => (

@@ -3,13 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use splitbrain_reports::assessment::{FindingKind, Gap};
+use splitbrain_reports::assessment::{FindingKind, Gap, Limit};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::builds::{Builds, Target};
+use super::hunts::unexplained_gap;
 use super::pool::Budget;
 use super::run::Execution;
-use crate::bugs::{Checks, Identity, Occurrence};
+use crate::bugs::{Checks, Identity, Occurrence, Replay};
 use crate::campaign::output::formats::title;
 use crate::campaign::planning::partition::Partition;
 use crate::campaign::planning::plan::{Plan, Unit};
@@ -106,10 +107,7 @@ impl<'a> Tracker<'a> {
             true => results.assessment.limits.clone(),
             false => results.assessment.relevant_limits().cloned().collect(),
         };
-        for limit in limits {
-            let system = unit.system.clone();
-            Event::Limit { system, limit }.store(self.directory)?;
-        }
+        self.add_limits(&unit.system, limits)?;
         let is_complete = results.assessment.gaps.is_empty() && results.assessment.errors.is_empty();
         let checks = Checks::of_clean_run(results).filter(|_| is_complete && !unit.is_search);
         self.add_clean_runs(unit, unit.seed, Vec::from_iter(checks.map(|it| (it, 1))))?;
@@ -119,14 +117,40 @@ impl<'a> Tracker<'a> {
         for error in &results.assessment.errors {
             Event::Error(format!("{}: {error}", title(unit))).store(self.directory)?;
         }
-        if let Some(gap) = hidden_gap(results) {
-            let (unit, detail) = (unit.id.clone(), gap.detail.clone());
-            Event::Gap { unit, detail }.store(self.directory)?;
-        }
+        let of_hunt = || unexplained_gap(results).filter(|_| unit.is_search);
+        self.add_gap(unit, hidden_gap(results).or_else(of_hunt))?;
         match unit.is_search {
             true => self.add_hunt(unit),
             false => self.add_run(unit, results, &self.directory.store(unit).join("latest")),
         }
+    }
+
+    pub(super) fn add_limits(&self, system: &str, limits: impl IntoIterator<Item = Limit>) -> Result<()> {
+        limits.into_iter().try_for_each(|limit| {
+            let system = system.to_owned();
+            Event::Limit { system, limit }.store(self.directory)
+        })
+    }
+
+    /// Records that a unit with a finding also lacks evidence, if it has a `gap`.
+    pub(super) fn add_gap(&self, unit: &Unit, gap: Option<&Gap>) -> Result<()> {
+        gap.map_or(Ok(()), |gap| {
+            let (unit, detail) = (unit.id.clone(), gap.detail.clone());
+            Event::Gap { unit, detail }.store(self.directory)
+        })
+    }
+
+    /// Records the [excused gaps](Reproducer::excuse_gaps) of a run as limits, if it counts as clean.
+    pub(super) fn add_excused_gaps(&self, bug: &Bug, outcome: Replay, gaps: &[Gap]) -> Result<()> {
+        let limits = gaps
+            .iter()
+            .filter(|_| outcome == Replay::Clean)
+            .map(|Gap { name, .. }| {
+                let detail =
+                    format!("a replay counted as clean despite the gap `{name}`, which a failed run had too");
+                Limit::of_run(&format!("excused-{name}"), detail, None)
+            });
+        self.add_limits(&bug.system, limits)
     }
 
     /// Records the findings of a hunt that gets no record, with its results if it printed any.
@@ -238,7 +262,7 @@ impl<'a> Tracker<'a> {
         findings.try_for_each(|it| self.add_unconfirmed(format!("{why}: {}", it.summary), run))
     }
 
-    fn add_warning(&self, name: &str, summary: String, run: &Path) -> Result<()> {
+    pub(super) fn add_warning(&self, name: &str, summary: String, run: &Path) -> Result<()> {
         let (name, run) = (name.to_owned(), self.relative(run).unwrap_or_default());
         Event::Warning { name, summary, run }.store(self.directory)
     }

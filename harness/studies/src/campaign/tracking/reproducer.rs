@@ -72,14 +72,11 @@ impl Reproducer {
         baseline.ok = baseline.ok.min(ok);
     }
 
-    /// Removes the gaps with which it has shown the bug, unless the run served far fewer requests than that one.
-    pub(crate) fn excuse_gaps(&self, results: &mut RunResults) {
-        if let Some(baseline) = self.baseline.as_ref().filter(|it| 2 * results.ops.ok > it.ok) {
-            results
-                .assessment
-                .gaps
-                .retain(|it| !baseline.gaps.contains(&it.name));
-        }
+    /// Removes and returns the gaps with which it has shown the bug, unless the run served far fewer requests.
+    pub(crate) fn excuse_gaps(&self, results: &mut RunResults) -> Vec<Gap> {
+        let baseline = self.baseline.as_ref().filter(|it| 2 * results.ops.ok > it.ok);
+        let is_excused = |gap: &mut Gap| baseline.is_some_and(|it| it.gaps.contains(&gap.name));
+        results.assessment.gaps.extract_if(.., is_excused).collect()
     }
 
     /// The test of a unit that is not a hunt.
@@ -238,7 +235,8 @@ mod tests {
         test.add_failure(&run(100, &["served", "history-checked"]));
         let remaining = |ok, gap| {
             let mut results = run(ok, &[gap]);
-            test.excuse_gaps(&mut results);
+            let excused = test.excuse_gaps(&mut results);
+            assert_eq!(excused.len() + results.assessment.gaps.len(), 1);
             results.assessment.gaps.len()
         };
         let cases = [

@@ -59,14 +59,13 @@ impl Search<'_> {
             });
             known.runs += u64::from(bugs.len() < before);
             if before > 0 && bugs.is_empty() {
-                let is_covered = |it: &Faults| it.is_empty() || *it == all_suspects;
                 // A campaign needs these runs to tell this bug from a known one.
                 let is_needed = known.bugs.iter().map(|it| &it.symptom).ne(&symptoms)
                     || known
                         .suspects
                         .iter()
                         .all(|it| !it.is_empty() && it.is_disjoint(&all_suspects));
-                if !is_needed && known.suspects.iter().any(is_covered) {
+                if !is_needed && known.suspects.contains(&all_suspects) {
                     return self.discard(run);
                 }
                 if !is_needed && known.other_runs.len() >= OTHER_RUNS_MAX {
