@@ -159,8 +159,9 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
             RunVerdict::Unknown | RunVerdict::HarnessError => found.without_verdict += 1,
         }
         found.same_claim += u32::from(breaks_the_same(&was, &results));
-        found.same_bug += u32::from(is_reproduced(&was, &results));
-        if let Err(error) = Attempt::of(&was, &results).append_to(&folder) {
+        let attempt = Attempt::of(&was, &results);
+        found.same_bug += u32::from(attempt.same_claim);
+        if let Err(error) = attempt.append_to(&folder) {
             output::note_once(&format!(
                 "note: `report --bug` cannot count these runs: {ATTEMPTS}: {error}"
             ));

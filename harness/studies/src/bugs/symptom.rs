@@ -44,6 +44,16 @@ pub(crate) enum Replay {
     Inconclusive,
 }
 
+impl fmt::Display for Replay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Failed => "failed",
+            Self::Clean => "clean",
+            Self::Inconclusive => "inconclusive",
+        })
+    }
+}
+
 impl Symptom {
     /// The distinct symptoms of a run.
     pub(crate) fn all(results: &RunResults) -> Vec<Self> {

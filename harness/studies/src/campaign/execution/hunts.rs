@@ -48,7 +48,10 @@ impl Tracker<'_> {
             .arg("--corpus")
             .arg(self.directory.corpus(unit)?);
         if unit.is_open_ended() {
-            let (store, known) = (self.directory.store(unit), self.measured_bugs(unit.product())?);
+            let (store, known) = (
+                self.directory.store(unit),
+                self.ledger()?.measured_bugs(unit.product()),
+            );
             std::fs::create_dir_all(&store).map_err(|error| Failure::not_writable(&store, &error))?;
             let path = store.join("known-bugs.json");
             RunFolder::write(&path, &serde_json::to_vec(&known).expect("they are plain data"))?;

@@ -224,7 +224,9 @@ impl Tracker<'_> {
             &bug.faults
         };
         let is_variant = |it: &Occurrence| {
-            bug.first_bad_build == build && bug.identity.may_vary_as(it) && !self.is_other_bug(case, it)
+            bug.first_bad_build == build
+                && bug.identity.may_vary_as(it)
+                && !self.known.has_other_bug(bug, it, &build)
         };
         let outcome = match found.iter().any(is_variant) {
             true => Replay::Failed,
@@ -243,17 +245,12 @@ impl Tracker<'_> {
         if let Some(same) = found.into_iter().find(|it| self.is_same(case, it)) {
             candidate.example = self.relative(&run.directory).map(|run| (run, same.preceding));
         }
-        let result = match outcome {
-            Replay::Failed => "failed",
-            Replay::Clean => "clean",
-            Replay::Inconclusive => "inconclusive",
-        };
         let (faults, seconds) = (
             output::plural(run.results.faults.len() as u64, "fault"),
             child.duration.as_secs_f64(),
         );
         output::note(&format!(
-            "repeating bug {} with {faults}: {result}, {seconds:.1} s",
+            "repeating bug {} with {faults}: {outcome}, {seconds:.1} s",
             bug.id
         ));
         Ok(())
@@ -302,20 +299,18 @@ impl Tracker<'_> {
             }
         }
         is_same_build?;
-        let Some(shrunk) = parse_json::<Shrunk>(&child.output.stdout) else {
+        let shrunk = parse_json::<Shrunk>(&child.output.stdout);
+        let Some((results, shrunk)) = shrunk.and_then(|it| Some((results_in(&it.run)?, it))) else {
             return Ok(());
         };
-        let mut occurrences = results_in(&shrunk.run)
+        let same = Occurrence::all(&results)
             .into_iter()
-            .flat_map(|it| Occurrence::all(&it));
-        let (Some(same), Some(run)) = (
-            occurrences.find(|it| self.is_same(case, it)),
-            self.relative(&shrunk.run),
-        ) else {
+            .find(|it| self.is_same(case, it));
+        let (Some(same), Some(run)) = (same, self.relative(&shrunk.run)) else {
             return Ok(());
         };
         let mut test = Reproducer::of_run(&shrunk.run, target)?;
-        results_in(&shrunk.run).inspect(|it| test.add_failure(it));
+        test.add_failure(&results);
         (test.rate.failed, test.rate.runs) = (shrunk.again.failed, shrunk.again.of);
         if result.reproducers.iter().all(|it| !it.has_test_of(&test)) {
             result.reproducers.insert(0, test);
@@ -327,21 +322,13 @@ impl Tracker<'_> {
         Ok(())
     }
 
-    fn is_other_bug(&self, case: &Case<'_>, found: &Occurrence) -> bool {
-        let (build, bug) = (self.builds.of(&case.original.target), case.bug);
-        let mut others = self
-            .known
-            .bugs
-            .iter()
-            .filter(|it| it.id != bug.id && it.system == bug.system);
-        others.any(|it| it.is_open() && it.has_symptom(found, &build))
-    }
-
     /// Whether another run can be the example of the case. A less precise symptom may be that of another bug.
     fn is_same(&self, case: &Case<'_>, found: &Occurrence) -> bool {
+        let build = self.builds.of(&case.original.target);
         found.location == case.occurrence.location
             && found.symptom.matches(&case.occurrence.symptom)
-            && (found.symptom == case.occurrence.symptom || !self.is_other_bug(case, found))
+            && (found.symptom == case.occurrence.symptom
+                || !self.known.has_other_bug(case.bug, found, &build))
     }
 
     /// Records what a trial of `shrink` showed besides the bug.

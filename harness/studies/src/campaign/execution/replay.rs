@@ -139,13 +139,8 @@ impl Tracker<'_> {
         if child.was_interrupted && outcome != Replay::Failed {
             return Ok(());
         }
-        let result = match outcome {
-            Replay::Failed => "failed again",
-            Replay::Clean => "clean",
-            Replay::Inconclusive => "inconclusive",
-        };
         let seconds = child.duration.as_secs_f64();
-        output::note(&format!("replay of bug {}: {result}, {seconds:.1} s", bug.id));
+        output::note(&format!("replay of bug {}: {outcome}, {seconds:.1} s", bug.id));
         Event::Replayed(Replayed {
             bug: bug.id.clone(),
             reproducer: replay.reproducer.clone(),
@@ -164,13 +159,9 @@ impl Tracker<'_> {
 fn outcome((ledger, at): (&Ledger, usize), results: &RunResults, target: TargetId, build: &Build) -> Replay {
     let bug = &ledger.bugs[at];
     let is_own = |occurrence: &Occurrence| {
-        let mut others = ledger
-            .bugs
-            .iter()
-            .filter(|it| it.id != bug.id && it.system == bug.system);
         let is_ambiguous = occurrence.symptom.is_vague()
             && !bug.identity.symptom.is_vague()
-            && others.any(|it| it.is_open() && it.has_symptom(occurrence, build));
+            && ledger.has_other_bug(bug, occurrence, build);
         let clues = Clues {
             system: &bug.system,
             occurrence,

@@ -10,7 +10,7 @@ use super::builds::{Builds, Target};
 use super::hunts::unexplained_gap;
 use super::pool::Budget;
 use super::run::Execution;
-use crate::bugs::{Checks, Identity, Occurrence, Replay};
+use crate::bugs::{Checks, Occurrence, Replay};
 use crate::campaign::output::formats::title;
 use crate::campaign::planning::partition::Partition;
 use crate::campaign::planning::plan::{Plan, Unit};
@@ -77,15 +77,6 @@ impl<'a> Tracker<'a> {
     pub(super) fn bugs_of_shard(&self) -> impl Iterator<Item = &Bug> {
         let bugs = (0..).zip(&self.known.bugs);
         bugs.filter(|(at, _)| self.partition.has(*at)).map(|(_, bug)| bug)
-    }
-
-    /// The open bugs of a system that have a reproducer, so that their findings need no time.
-    pub(super) fn measured_bugs(&self, system: &str) -> Result<Vec<Identity>> {
-        let bugs = self.ledger()?.bugs;
-        let measured = bugs
-            .iter()
-            .filter(|it| it.system == system && it.is_open() && !it.needs_reproducer());
-        Ok(measured.flat_map(Bug::identities).cloned().collect())
     }
 
     /// Records the runs of a unit that had no finding. Equal events are stored once, so the `nonce` must tell
@@ -192,10 +183,8 @@ impl<'a> Tracker<'a> {
             false => Reproducer::of_unit(unit),
         };
         reproducer.add_failure(results);
-        let (build, known) = (self.builds.of(&target), self.known.bugs.iter());
-        let measured =
-            known.filter(|it| it.system == unit.product() && it.is_open() && !it.needs_reproducer());
-        let is_measured = |found| measured.clone().any(|bug| bug.has_symptom(found, &build));
+        let (build, measured) = (self.builds.of(&target), self.known.measured_bugs(unit.product()));
+        let is_measured = |found| measured.iter().any(|it| it.is(found, &build));
         self.has_new_bug |= !occurrences.iter().all(is_measured);
         self.store(Found {
             system: unit.product().to_owned(),

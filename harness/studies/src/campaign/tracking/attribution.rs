@@ -123,7 +123,9 @@ impl Ledger {
         }
     }
 
-    /// The position of the bug that fits an occurrence best.
+    /// The position of the bug that fits an occurrence. Among several, the first difference decides: it crashed at that line,
+    /// it has followed one of these faults, it is open, it has this very symptom, and it has the same test or suspects.
+    /// Otherwise the newest wins, because the others were ruled out when it was found.
     pub(crate) fn find(&self, seen: Clues<'_>) -> Option<usize> {
         let (found, build) = (seen.occurrence, seen.build);
         let alternates_with = |bug: &Bug| seen.alternates.iter().any(|it| bug.has_symptom(it, build));
@@ -136,27 +138,30 @@ impl Ledger {
                     && (bug.first_bad_build == *build || alternates_with(bug))
             }
         };
-        // An occurrence that also fits an open bug is no evidence that a fixed one has returned.
         let rank = |bug: &Bug| {
             (
-                !bug.identity.is_at(found),
-                !bug.faults.is_empty() && bug.preceding.is_disjoint(&found.preceding),
-                !bug.is_open(),
-                !bug.has_symptom(found, build),
-                // An ambiguous symptom is no evidence for a bug if a precise one has shown another.
-                found.symptom.is_vague() && !bug.tonight.is_present(),
-                seen.replayed != Some(&bug.id),
-                test.as_ref().is_some_and(|it| !bug.tests.contains(it)),
-                !bug.targets.contains(&seen.target),
-                bug.faults.is_disjoint(&found.suspects),
-                !bug.tonight.is_present(),
-                bug.identity.symptom != found.symptom,
+                bug.identity.is_at(found),
+                bug.faults.is_empty() || !bug.preceding.is_disjoint(&found.preceding),
+                bug.is_open(),
+                // An ambiguous symptom counts only for a bug that this build is known to have.
+                bug.has_symptom(found, build) && (!found.symptom.is_vague() || bug.tonight.is_present()),
+                seen.replayed == Some(&bug.id) || test.as_ref().is_some_and(|it| bug.tests.contains(it)),
+                !bug.faults.is_disjoint(&found.suspects),
             )
         };
         let candidates = (0..)
             .zip(&self.bugs)
             .filter(|(_, bug)| bug.system == seen.system && fits(bug));
-        candidates.min_by_key(|(_, bug)| rank(bug)).map(|(at, _)| at)
+        candidates.max_by_key(|(_, bug)| rank(bug)).map(|(at, _)| at)
+    }
+
+    /// Whether another open bug of the same system has the symptom of an occurrence.
+    pub(crate) fn has_other_bug(&self, bug: &Bug, found: &Occurrence, build: &Build) -> bool {
+        let mut others = self
+            .bugs
+            .iter()
+            .filter(|it| it.id != bug.id && it.system == bug.system);
+        others.any(|it| it.is_open() && it.has_symptom(found, build))
     }
 
     /// Adds a new bug, and returns its position.

@@ -12,7 +12,7 @@ use super::history::History;
 use super::legacy;
 use super::signature::Signature;
 use super::targets::{TargetId, Targets};
-use crate::bugs::Replay;
+use crate::bugs::{Identity, Replay};
 use crate::campaign::execution::builds::{Builds, Target};
 use crate::campaign::planning::plan::Unit;
 use crate::campaign::storage::event::{CleanRuns, Event, Replayed};
@@ -97,6 +97,13 @@ impl Ledger {
     pub(crate) fn position(&self, id: &str) -> Option<usize> {
         let own = self.bugs.iter().position(|bug| bug.id == id);
         own.or_else(|| self.bugs.iter().position(|bug| bug.other_ids.contains(id)))
+    }
+
+    /// The open bugs of a system that have a reproducer, so that their findings need no time.
+    pub(crate) fn measured_bugs(&self, system: &str) -> Vec<Identity> {
+        let open = self.bugs.iter().filter(|it| it.system == system && it.is_open());
+        let measured = open.filter(|it| !it.needs_reproducer());
+        measured.flat_map(Bug::identities).cloned().collect()
     }
 
     /// The arguments of a planned target.

@@ -190,3 +190,24 @@ fn an_acknowledgement_does_not_cover_its_symptom_once_its_bug_seems_fixed() {
         Exit::Violation
     );
 }
+
+#[test]
+fn an_ambiguous_symptom_counts_for_the_bug_that_the_build_has_shown() {
+    let ambiguous = Symptom::MissedWrites {
+        subject: "log".to_owned(),
+        rule: "linearizable".to_owned(),
+    };
+    for (shown, seen) in [(Symptom::Updates, [true, false]), (stale(), [false, true])] {
+        let mut story = with_loss(4, 4);
+        story.on("both").fail(0, &stale(), "kill");
+        story
+            .on("one")
+            .fail(0, &ambiguous, "kill")
+            .fail(2, &shown, "kill");
+        let bugs = story.ledger_of(4).bugs;
+        assert_eq!(
+            Vec::from_iter(bugs.iter().map(|it| it.tonight.is_present())),
+            seen
+        );
+    }
+}
