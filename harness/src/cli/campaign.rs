@@ -372,17 +372,31 @@ pub(super) struct MergeArgs {
     #[arg(long, short, value_name = "FILE")]
     output: PathBuf,
     #[command(flatten)]
-    known_issues: KnownIssuesFile,
-    /// The gate whose result the dashboard shows
-    #[arg(long, value_name = "WHAT", value_enum, default_value_t)]
-    fail_on: FailOn,
+    gate: ShownGate,
     #[command(flatten)]
     expiry: Expiry,
 }
 
+/// The gate of a command that only writes the dashboard.
+#[derive(Args, Debug)]
+struct ShownGate {
+    #[command(flatten)]
+    known_issues: KnownIssuesFile,
+    /// The gate whose result the dashboard shows
+    #[arg(long, value_name = "WHAT", value_enum, default_value_t)]
+    fail_on: FailOn,
+}
+
+impl ShownGate {
+    fn dashboards(&self) -> Result<Dashboards> {
+        let mut dashboards = Dashboards::default();
+        (dashboards.known_issues, dashboards.fail_on) = (self.known_issues.read()?, self.fail_on);
+        Ok(dashboards)
+    }
+}
+
 fn merge(args: &MergeArgs) -> Result<Exit> {
-    let mut dashboards = Dashboards::default();
-    (dashboards.known_issues, dashboards.fail_on) = (args.known_issues.read()?, args.fail_on);
+    let dashboards = args.gate.dashboards()?;
     // `nights/*` names what searches have learned as well.
     let several = args.dirs.len() > 1;
     let dirs = args
@@ -416,9 +430,12 @@ pub(super) struct CloseArgs {
     /// Campaign of the bug, if the database has several
     #[arg(long, value_name = "NAME")]
     campaign: Option<String>,
+    #[command(flatten)]
+    gate: ShownGate,
 }
 
 fn close(args: &CloseArgs) -> Result<Exit> {
+    let dashboards = args.gate.dashboards()?;
     let database = match args.database.is_dir() {
         true => args.database.join("nights.sqlite"),
         false => args.database.clone(),
@@ -432,5 +449,8 @@ fn close(args: &CloseArgs) -> Result<Exit> {
     let (campaign, original) = (args.campaign.as_deref(), args.duplicate_of.as_deref());
     let sentence = crate::campaign::close(&database, campaign, &args.id, original)?;
     output::print(&output::paragraph(&sentence, 0, output::width()));
+    for page in dashboards.write(&database)? {
+        output::print(&format!("report: {}\n", page.display()));
+    }
     Ok(Exit::Pass)
 }

@@ -47,6 +47,15 @@ fn a_failure_is_new_only_on_the_first_night() {
     // There is no time for a replay or a unit, but this build has shown the bug.
     let output = workspace.expect("campaign nightly tiny.toml --new --budget 1s", 1);
     assert_contains(&output, &["The gate failed: this build has 1 bug"]);
+
+    let (page, id) = (
+        "nights/tiny/campaign.html",
+        status["bugs"][0]["id"].as_str().unwrap(),
+    );
+    let closed = "Closed with";
+    assert!(!workspace.read(page).contains(closed));
+    workspace.expect(&format!("campaign close nights/tiny {id}"), 0);
+    assert!(workspace.read(page).contains(closed));
 }
 
 #[test]
