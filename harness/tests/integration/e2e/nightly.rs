@@ -308,5 +308,5 @@ fn an_interrupted_hunt_keeps_its_bug_and_is_not_finished() {
         stores.any(|it| it.unwrap().path().join("latest").exists())
     });
     signal(&child, Signal::SIGTERM);
-    assert_contains(&finish(child, 1), &["0 of 1 run finished", "out of step"]);
+    assert_contains(&finish(child, 1), &["0 of 1 hunt finished", "out of step"]);
 }

@@ -22,13 +22,18 @@ impl Report {
     pub fn text(&self, width: usize) -> String {
         let (findings, night) = (&self.findings, &self.findings.night);
         let all = night.tally();
+        let unit = match night.plan.units.iter().filter(|it| it.is_search).count() {
+            0 => "run",
+            hunts if hunts == night.plan.units.len() => "hunt",
+            _ => "unit",
+        };
         let mut text = format!(
             "{}  {}: {} of {} finished\n",
             self.system_error()
                 .map_or_else(|| output::run_badge(self.verdict()), output::error_badge),
             self.title(),
             all.finished(),
-            output::plural(all.units, "run")
+            output::plural(all.units, unit)
         );
         text.extend(
             self.build_lines()
