@@ -66,9 +66,15 @@ impl Candidate {
         !self.others.is_empty() && (self.test.rate.failed > 0 || self.test.has_test_of(original))
     }
 
+    /// Its failures, once one of them had the symptom of the case. The bug's other anomalies may need a second defect,
+    /// whose fix would then be mistaken for that of the bug.
+    fn failures(&self) -> u32 {
+        self.example.as_ref().map_or(0, |_| self.test.rate.failed)
+    }
+
     /// How likely its next run is to fail. Running and inconclusive runs count as clean, so that the others get their turn.
     fn promise(&self) -> f64 {
-        let (failed, runs) = (self.test.rate.failed, self.started);
+        let (failed, runs) = (self.failures(), self.started);
         FailureRate { failed, runs }.expected()
     }
 }
@@ -179,7 +185,7 @@ impl Tracker<'_> {
             let is_measured = all.iter().any(|it| it.alternates(case.original))
                 || all[..considered]
                     .iter()
-                    .any(|it| it.test.rate.failed >= MEASURED_FAILURES)
+                    .any(|it| it.failures() >= MEASURED_FAILURES)
                 || all.iter().map(|it| it.started).sum::<u32>() >= MEASURED_RUNS_MAX;
             let fits = |at: &usize| pool.elapsed() + all[*at].test.wall_time() <= case.deadline;
             let next = (0..considered)
@@ -353,7 +359,7 @@ impl Tracker<'_> {
 /// Whether the first candidate has no faults, and has failed. Faults could then only provoke other bugs, which would hide its fix.
 fn needs_no_fault(all: &[Candidate], original: &Reproducer) -> bool {
     all.first()
-        .is_some_and(|it| it.test.rate.failed > 0 && it.test.has_test_of(&original.without_faults()))
+        .is_some_and(|it| it.failures() > 0 && it.test.has_test_of(&original.without_faults()))
 }
 
 /// Keeps the original and the tests that have failed, the best first, and the faults that the best one establishes.
@@ -367,6 +373,9 @@ fn select(mut candidates: Vec<Candidate>, original: &Reproducer, result: &mut In
     }
     let alternating = candidates.iter().filter(|it| it.alternates(original));
     result.alternates = alternating.flat_map(|it| it.others.clone()).collect();
+    if candidates.iter().any(|it| it.failures() > 0) {
+        candidates.retain(|it| it.failures() > 0 || it.test.has_test_of(original));
+    }
     candidates.retain(|it| it.test.rate.failed > 0 || it.test.has_test_of(original));
     candidates.sort_by_key(|it| (!it.test.is_reliable(), it.test.rate.failed == 0));
     if let Some((run, faults)) = candidates.first().and_then(|it| it.example.clone()) {
@@ -374,4 +383,41 @@ fn select(mut candidates: Vec<Candidate>, original: &Reproducer, result: &mut In
         result.example = Some(run);
     }
     result.reproducers = candidates.into_iter().map(|it| it.test).collect();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::synthetic;
+
+    #[test]
+    fn a_test_that_shows_only_another_anomaly_does_not_replace_one_with_the_symptom() {
+        let mut original = Reproducer::of_unit(&synthetic::plan("2026-01-01", 2).units[0]);
+        original.arguments.push("--nemesis=kill".to_owned());
+        let tests = [original.without_faults(), original.clone()];
+        for (has_symptom, kept) in [
+            ([false, true], &[1][..]),
+            ([true, true], &[0]),
+            ([false, false], &[0, 1]),
+        ] {
+            let candidates = tests.iter().zip(has_symptom).map(|(test, has_symptom)| {
+                let mut candidate = Candidate::new(test.clone());
+                candidate.test.rate = FailureRate { failed: 4, runs: 4 };
+                candidate.example = has_symptom.then(Default::default);
+                candidate
+            });
+            let mut result = Investigated {
+                run: PathBuf::new(),
+                symptom: Symptom::Updates,
+                location: None,
+                shrunk: None,
+                example: None,
+                alternates: Vec::new(),
+                reproducers: Vec::new(),
+            };
+            select(candidates.collect(), &original, &mut result);
+            let ids = Vec::from_iter(result.reproducers.iter().map(Reproducer::id));
+            assert_eq!(ids, Vec::from_iter(kept.iter().map(|at| tests[*at].id())));
+        }
+    }
 }

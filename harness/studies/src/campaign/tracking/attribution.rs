@@ -12,7 +12,7 @@ use super::bug::{Bug, State, StoredRun};
 use super::ledger::{Context, Ledger};
 use super::legacy;
 use super::targets::TargetId;
-use crate::bugs::{Faults, Occurrence};
+use crate::bugs::{Faults, Occurrence, Symptom};
 use crate::campaign::planning::plan::Unit;
 use crate::campaign::storage::event::{Event, Found, Investigated};
 
@@ -112,6 +112,7 @@ impl Ledger {
                 it.investigation.is_none(),
                 it.found.unit.is_none(),
                 it.occurrence.symptom.is_vague(),
+                it.occurrence.symptom != Symptom::Updates,
                 (it.occurrence.suspects.len(), it.occurrence.preceding.len()),
             )
         });
@@ -123,12 +124,15 @@ impl Ledger {
         }
     }
 
-    /// The position of the bug that fits an occurrence. Among several, the first difference decides: it crashed at that line,
-    /// it has followed one of these faults, it is open, it has this very symptom, and it has the same test or suspects.
-    /// Otherwise the newest wins, because the others were ruled out when it was found.
+    /// The position of the bug that fits an occurrence. Among several, the first difference decides: it crashed at that
+    /// line, it has followed one of these faults, it is open, this is its own symptom, and it has the same test or
+    /// suspects. Otherwise the newest is chosen, because the others were ruled out when it was found.
     pub(crate) fn find(&self, seen: Clues<'_>) -> Option<usize> {
         let (found, build) = (seen.occurrence, seen.build);
-        let alternates_with = |bug: &Bug| seen.alternates.iter().any(|it| bug.has_symptom(it, build));
+        let alternates_with = |bug: &Bug| {
+            let mut alternates = seen.alternates.iter();
+            alternates.any(|it| bug.has_symptom(it, build) && !bug.is_ruled_out(it, seen.target, build))
+        };
         let test = seen.unit.map(|it| self.test_of(it));
         let fits = |bug: &Bug| match bug.has_symptom(found, build) {
             true => !bug.is_ruled_out(found, seen.target, build),
@@ -144,7 +148,8 @@ impl Ledger {
                 bug.faults.is_empty() || !bug.preceding.is_disjoint(&found.preceding),
                 bug.is_open(),
                 // An ambiguous symptom counts only for a bug that this build is known to have.
-                bug.has_symptom(found, build) && (!found.symptom.is_vague() || bug.tonight.is_present()),
+                bug.identities().any(|it| it.symptom.matches(&found.symptom))
+                    && (!found.symptom.is_vague() || bug.tonight.is_present()),
                 seen.replayed == Some(&bug.id) || test.as_ref().is_some_and(|it| bug.tests.contains(it)),
                 !bug.faults.is_disjoint(&found.suspects),
             )
@@ -155,13 +160,13 @@ impl Ledger {
         candidates.max_by_key(|(_, bug)| rank(bug)).map(|(at, _)| at)
     }
 
-    /// Whether another open bug of the same system has the symptom of an occurrence.
+    /// Whether another bug of the same system has the symptom of an occurrence. Beside an open bug, only open ones count.
     pub(crate) fn has_other_bug(&self, bug: &Bug, found: &Occurrence, build: &Build) -> bool {
         let mut others = self
             .bugs
             .iter()
             .filter(|it| it.id != bug.id && it.system == bug.system);
-        others.any(|it| it.is_open() && it.has_symptom(found, build))
+        others.any(|it| (it.is_open() || !bug.is_open()) && it.has_symptom(found, build))
     }
 
     /// Adds a new bug, and returns its position.

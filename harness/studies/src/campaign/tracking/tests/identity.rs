@@ -211,3 +211,25 @@ fn an_ambiguous_symptom_counts_for_the_bug_that_the_build_has_shown() {
         );
     }
 }
+
+#[test]
+fn lost_updates_define_their_bug_and_its_other_anomaly_belongs_first_to_the_bug_with_that_symptom() {
+    let mut story = Story::default();
+    story.on("stale").fail(0, &stale(), "kill").shrink("kill", 4, 4);
+    story
+        .on("both")
+        .fail(0, &stale(), "")
+        .fail(2, &Symptom::Updates, "kill");
+    let second = story.ledger_of(2).bugs.remove(1);
+    assert_eq!(
+        (second.identity.symptom, second.identity.variants),
+        (Symptom::Updates, vec![stale()])
+    );
+
+    story.on("next").fail(2, &stale(), "kill");
+    let bugs = story.ledger_of(3).bugs;
+    assert_eq!(
+        Vec::from_iter(bugs.iter().map(|it| it.tonight.is_present())),
+        [true, false]
+    );
+}
