@@ -114,9 +114,10 @@ fn judge(
         }
     }
     findings.count("added", open.len() as u64);
+    let mut duplicated = std::collections::BTreeSet::new();
     for (at, all) in reads.iter().copied() {
         whole.budget.spend_steps(1 + all.len(), 0)?;
-        for number in doubled(all) {
+        for number in doubled(all).filter(|number| duplicated.insert(*number)) {
             findings.found("duplicated", || {
                 example(
                     &[at],

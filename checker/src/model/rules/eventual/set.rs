@@ -76,6 +76,8 @@ struct Element {
     /// The first read that should return it and has not: an index of [`Finals::reads`] if it was acknowledged, and of
     /// [`Finals::settled`] otherwise.
     due: u32,
+    /// Whether a read has returned it twice.
+    is_duplicated: bool,
 }
 
 #[derive(Default)]
@@ -121,9 +123,11 @@ impl Set {
         for name in elements {
             let element = self.elements.entry((), name);
             if std::mem::replace(&mut element.read, OptionalCall::some(at)).get() == Some(at) {
-                findings.found("duplicated", || {
-                    example(name, " twice, but a set has no duplicates")
-                });
+                if !std::mem::replace(&mut element.is_duplicated, true) {
+                    findings.found("duplicated", || {
+                        example(name, " twice, but a set has no duplicates")
+                    });
+                }
                 continue;
             }
             if element.first.get().is_none() || end_ns < element.first_ns {
