@@ -5,6 +5,8 @@
 //! | Writes to keys that are then left alone | Lost writes, which nothing overwrites |
 //! | Updates and reads of a few contended keys | Races, and reordered updates |
 //! | A read of an overdue update, and a write once it is visible | Updates that a retry applies a second time |
+//! | A write to the key of a compare-and-set that has no outcome | An update that commits long after its comparison |
+//! | Only updates, shortly before a fault interrupts an application | More requests at the step that such a bug needs |
 //! | Reads of the latest acknowledged updates | Stale reads, and writes that a failover lost |
 //! | Reads of any earlier key | Data that one node lacks, while that node serves it |
 //! | Compare-and-sets from an outdated value | Conditions that the server ignores |
@@ -14,7 +16,7 @@ use std::collections::VecDeque;
 use serde_json::{Map, Value as Json};
 use splitbrain_checker::history::{Action, Key, Outcome, Value};
 
-use crate::ops::{Op, OpGenerator};
+use crate::ops::{Interruption, Op, OpGenerator};
 use crate::register::Choice;
 use crate::{Completion, Random, Request, Thread, Weights};
 
@@ -29,6 +31,8 @@ const KEYS_AT_FULL_RATE: u64 = 64;
 const RECENT: usize = 16;
 /// An update is overdue once this many later ones have been acknowledged.
 const OVERTAKEN: u8 = 2;
+/// How many acknowledged updates precede each attempt to overwrite the key of a compare-and-set without an outcome.
+const UPDATES_PER_ATTEMPT: u8 = 8;
 /// The most updates without an outcome that are followed up.
 const PENDING_MAX: usize = 64;
 
@@ -46,6 +50,8 @@ pub fn default_load(weights: Weights, seed: u64) -> Box<dyn OpGenerator> {
         recent: VecDeque::with_capacity(RECENT),
         uncontended: None,
         pending: VecDeque::new(),
+        stalled: VecDeque::new(),
+        interruption: None,
         last_value: 0,
     })
 }
@@ -63,6 +69,10 @@ struct DefaultLoad {
     uncontended: Option<Key>,
     /// The updates that have neither succeeded nor failed, the oldest first.
     pending: VecDeque<Pending>,
+    /// The compare-and-sets that timed out, and whose keys have shown no later value: each key and new value, with the number of
+    /// updates that were acknowledged since the last attempt to overwrite it.
+    stalled: VecDeque<(Key, Value, u8)>,
+    interruption: Option<Interruption>,
     last_value: i64,
 }
 
@@ -109,7 +119,7 @@ impl DefaultLoad {
     }
 
     fn write(&mut self) -> Request {
-        let key = if let Some(key) = self.overwritable() {
+        let key = if let Some(key) = self.overwritable().or_else(|| self.stalled_key()) {
             key
         } else if self.random.below(2) == 0 {
             self.contend()
@@ -129,6 +139,15 @@ impl DefaultLoad {
         let known = self.keys[key.0 as usize];
         let outdated = known.previous.filter(|_| choice == 4);
         self.update(key, outdated.or(known.value))
+    }
+
+    /// An update that will probably succeed, and waits for no other. Only a comparison shows that an update was applied
+    /// late, but a retry may compare again, so a write is more likely to be applied twice.
+    fn sensitive_update(&mut self, interruption: Interruption) -> Request {
+        let key = self.any_key();
+        let may_write = self.weights.write > 0 && interruption == Interruption::LostResponse;
+        let is_write = self.weights.cas == 0 || may_write && self.random.below(3) > 0;
+        self.update(key, self.keys[key.0 as usize].value.filter(|_| !is_write))
     }
 
     /// A compare-and-set, or a write if there is no value to compare with.
@@ -161,6 +180,36 @@ impl DefaultLoad {
             slots.for_each(|(_, updates)| *updates = u64::MAX);
         }
         Some(key)
+    }
+
+    /// The key of a stalled compare-and-set. Once it is overwritten, that operation can no longer succeed. The server may hold a
+    /// lock for it, so the attempts continue until the lock has expired.
+    fn stalled_key(&mut self) -> Option<Key> {
+        let (key, _, updates) = self
+            .stalled
+            .iter_mut()
+            .find(|(.., updates)| *updates >= UPDATES_PER_ATTEMPT)?;
+        *updates = 0;
+        Some(*key)
+    }
+
+    fn follow_stalled(&mut self, completion: &Completion) {
+        let (Request { key, action }, shown) = (completion.request, completion.value());
+        self.stalled
+            .retain(|(stalled, value, _)| *stalled != key || shown.is_none_or(|it| it.0 < value.0));
+        match (action, completion.outcome) {
+            (Action::Cas { to, .. }, Outcome::Info) => {
+                self.stalled.retain(|(stalled, ..)| *stalled != key);
+                self.stalled.truncate(PENDING_MAX - 1);
+                self.stalled.push_front((key, to, 0));
+            }
+            (Action::Write { .. } | Action::Cas { .. }, Outcome::Ok) => {
+                self.stalled
+                    .iter_mut()
+                    .for_each(|(.., updates)| *updates = updates.saturating_add(1));
+            }
+            _ => {}
+        }
     }
 
     /// Records what a response shows about the pending updates.
@@ -211,6 +260,10 @@ impl DefaultLoad {
 
 impl OpGenerator for DefaultLoad {
     fn next(&mut self, _thread: Thread, reader: bool) -> Op {
+        let may_update = !reader && (self.weights.write > 0 || self.weights.cas > 0);
+        if let Some(interruption) = self.interruption.filter(|_| may_update) {
+            return Op::register(self.sensitive_update(interruption));
+        }
         Op::register(match Choice::of(self.weights, reader, &mut self.random) {
             Choice::Read => self.read(),
             Choice::Write => self.write(),
@@ -228,6 +281,7 @@ impl OpGenerator for DefaultLoad {
 
     fn observe(&mut self, completion: &Completion) {
         self.follow_up(completion);
+        self.follow_stalled(completion);
         let Request { key, action } = completion.request;
         let (Some(value), Some(known)) = (completion.value(), self.keys.get_mut(key.0 as usize)) else {
             return;
@@ -243,6 +297,10 @@ impl OpGenerator for DefaultLoad {
         if matches!(action, Action::Write { .. }) && self.contended.iter().all(|(other, _)| *other != key) {
             self.uncontended = Some(key);
         }
+    }
+
+    fn expect_interruption(&mut self, interruption: Option<Interruption>) {
+        self.interruption = interruption;
     }
 
     fn written_keys(&self) -> Vec<Key> {
@@ -363,6 +421,60 @@ mod tests {
             }
             assert!(is_raced || was_read && store[&key] != value, "{seed}");
         }
+    }
+
+    #[test]
+    fn the_key_of_a_stalled_comparison_is_overwritten_until_that_succeeds() {
+        let (_, mut generator) = drive(1, 100);
+        let (key, from, to) = (Key(0), Value(1), Value(1));
+        let mut complete = |request, outcome| {
+            generator.observe(&Completion {
+                request,
+                outcome,
+                observed: None,
+            });
+            generator.next(Thread(0), false).as_register().unwrap()
+        };
+        let (mut request, mut attempts) = (
+            complete(
+                Request {
+                    key,
+                    action: Action::Cas { from, to },
+                },
+                Outcome::Info,
+            ),
+            0,
+        );
+        for _ in 0..500 {
+            let is_attempt = request.key == key && matches!(request.action, Action::Write { .. });
+            attempts += u32::from(is_attempt);
+            let is_locked = request.key == key && (attempts < 10 || !is_attempt);
+            request = complete(request, if is_locked { Outcome::Fail } else { Outcome::Ok });
+        }
+        assert!((10..15).contains(&attempts), "{attempts}");
+    }
+
+    #[test]
+    fn an_announced_interruption_selects_the_updates_that_it_can_affect() {
+        let (_, mut generator) = drive(1, 500);
+        let mut counts = |interruption| {
+            generator.expect_interruption(interruption);
+            let mut counts = [0; 3];
+            for _ in 0..100 {
+                counts[match generator.next(Thread(0), false).as_register().unwrap().action {
+                    Action::Read => 0,
+                    Action::Write { .. } => 1,
+                    _ => 2,
+                }] += 1;
+            }
+            counts
+        };
+        assert!(matches!(counts(Some(Interruption::Stall)), [0, _, 90..=100]));
+        assert!(matches!(
+            counts(Some(Interruption::LostResponse)),
+            [0, 50..100, 10..50]
+        ));
+        assert!(counts(None).iter().all(|count| *count > 0));
     }
 
     #[test]

@@ -185,6 +185,16 @@ impl Op {
     }
 }
 
+/// What a fault does to a request that an application is executing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Interruption {
+    /// The request stops between two steps, and may continue after its lock has expired.
+    Stall,
+    /// One of its steps takes effect without a response, and may be retried.
+    LostResponse,
+}
+
 /// A source of operations. It depends only on its seed and on the responses.
 pub trait OpGenerator: Send {
     /// The next operation of `thread`. A `reader` only reads, if the workload has read-only operations.
@@ -256,6 +266,10 @@ pub trait OpGenerator: Send {
     /// Makes the generator periodically replace all of its keys at once, so that a long history consists of independent
     /// parts. A run of real processes calls it first. Replacements may then depend on responses.
     fn divide_history(&mut self) {}
+
+    /// Announces how the next fault will interrupt the requests in progress. Until the announcement is withdrawn, a
+    /// generator may prefer the operations that are sensitive to it.
+    fn expect_interruption(&mut self, _interruption: Option<Interruption>) {}
 
     /// Describes the acknowledged writes that no response has returned by the end of a run. A workload needs this if
     /// its checker would accept a store that discards every write.
