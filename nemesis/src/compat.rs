@@ -7,11 +7,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::conductor::{ConductError, Conducted, Event, Held, Hold, StopRequest, conduct_paced};
 use crate::data::DataDirectory;
-use crate::faults::{Arena, minority_corruption, stalled_clock};
+use crate::faults::{Arena, build_added, minority_corruption, stalled_clock};
 use crate::node::NodeSet;
 use crate::process::Death;
 use crate::schedule::corruption::Corruption;
-use crate::schedule::{CustomFault, FaultKind, FaultVariant, Schedule};
+use crate::schedule::{CustomFault, FaultKind, FaultVariant, Schedule, Scope, action_name};
 
 /// Like [`conduct_paced`], but calls `hold` only before it heals a fault that removes the leader.
 ///
@@ -53,6 +53,14 @@ impl DataDirectory {
 pub(crate) enum AddedVariant {
     MinorityCorruption(Corruption),
     LeaderStalls,
+    /// A kill after which one node of this set restarts without its data.
+    Wipe(NodeSet),
+    /// Another variant, restricted to a scope.
+    Scoped {
+        variant: FaultVariant,
+        scope: Scope,
+        name: &'static str,
+    },
 }
 
 impl AddedVariant {
@@ -60,6 +68,8 @@ impl AddedVariant {
         match self {
             Self::MinorityCorruption(_) => FaultKind::CorruptFile,
             Self::LeaderStalls => FaultKind::Clock,
+            Self::Wipe(_) => FaultKind::Kill,
+            Self::Scoped { variant, .. } => variant.kind(),
         }
     }
 
@@ -67,12 +77,14 @@ impl AddedVariant {
         match self {
             Self::MinorityCorruption(corruption) => corruption.name,
             Self::LeaderStalls => "leader-stalls",
+            Self::Wipe(NodeSet::Primaries) => "wipe-leader",
+            Self::Wipe(_) => "wipe",
+            Self::Scoped { name, .. } => name,
         }
     }
 
-    fn new_handle(self) -> CustomFault {
-        // Handles are compared by name.
-        let name = format!("{}:{}", self.kind(), self.name()).leak();
+    /// Handles are compared by `name`.
+    fn new_handle(self, name: &'static str) -> CustomFault {
         match self {
             Self::MinorityCorruption(_) => CustomFault {
                 name,
@@ -92,6 +104,16 @@ impl AddedVariant {
                 needs: &[],
                 build: stalled_clock,
             },
+            // The methods of `FaultVariant` take their properties from the variant that they are based on.
+            Self::Wipe(_) | Self::Scoped { .. } => CustomFault {
+                name,
+                summary: self.kind().summary(),
+                targets: &[NodeSet::One],
+                stops_nodes: false,
+                skews_clocks: false,
+                needs: &[],
+                build: build_added,
+            },
         }
     }
 }
@@ -103,10 +125,12 @@ fn handles() -> MutexGuard<'static, Vec<(AddedVariant, &'static CustomFault)>> {
 
 impl From<AddedVariant> for FaultVariant {
     fn from(variant: AddedVariant) -> Self {
-        let mut handles = handles();
+        // The type of a scoped variant is looked up among the handles, so the lock must not be held yet.
+        let name = action_name(&format!("{}:{}", variant.kind(), variant.name()));
+        let (new, mut handles) = (variant.new_handle(name), handles());
         let known = handles.iter().position(|(known, _)| *known == variant);
         let index = known.unwrap_or_else(|| {
-            handles.push((variant, Box::leak(Box::new(variant.new_handle()))));
+            handles.push((variant, Box::leak(Box::new(new))));
             handles.len() - 1
         });
         let handle = handles[index].1;

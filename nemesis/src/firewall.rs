@@ -17,8 +17,9 @@ use crate::network::{Channel, Namespace};
 
 /// The prefix of the names of the fault chains.
 const PREFIX: &str = "SPLITBRAIN";
-/// The chain that only counts packets. It lacks the prefix, because it outlasts the faults.
-const METER: &str = "METER";
+/// The chains that only count the packets of clients, and of nodes. They lack the prefix, because they outlast the faults.
+pub(crate) const CLIENT_METER: &str = "METER";
+pub(crate) const GROUP_METER: &str = "GROUPS";
 /// The chain of the queue that delays packets for a whole run. It lacks the prefix for the same reason.
 const LATENCY: &str = "LATENCY";
 
@@ -269,25 +270,31 @@ impl Firewall {
     }
 
     /// Counts the packets from `sources`, other than probes and ICMP errors, whether or not a fault drops them.
-    pub(crate) fn add_meter(&self, namespace: &Namespace, sources: &[Ipv4Addr]) -> Result<(), FirewallError> {
+    pub(crate) fn add_meter(
+        &self,
+        namespace: &Namespace,
+        chain: &str,
+        sources: &[Ipv4Addr],
+    ) -> Result<(), FirewallError> {
         let ignored = Channel::ALL.map(|channel| format!("-p udp --dport {} -j RETURN", channel.port()));
         let counted = sources.iter().map(|source| format!("-s {source}/32 ! -p icmp"));
         let rules: String = ignored
             .into_iter()
             .chain(counted)
-            .map(|rule| format!("-A {METER} {rule}\n"))
+            .map(|rule| format!("-A {chain} {rule}\n"))
             .collect();
         self.transact(
             Some(namespace),
             "mangle",
-            &format!(":{METER} - [0:0]\n{rules}-I PREROUTING 1 -j {METER}\n"),
+            &format!(":{chain} - [0:0]\n{rules}-I PREROUTING 1 -j {chain}\n"),
         )
     }
 
-    /// How many packets the [meter](Self::add_meter) has counted.
-    pub(crate) fn metered(&self, namespace: &Namespace) -> Result<u64, FirewallError> {
-        let counts = parse_counters(&self.saved(Some(namespace))?, METER);
-        Ok(counts.values().map(|count| count.seen).sum())
+    /// The sources of which a [meter](Self::add_meter) has counted a packet.
+    pub(crate) fn metered(&self, namespace: &Namespace, chain: &str) -> Result<Vec<Ipv4Addr>, FirewallError> {
+        let mut counts = parse_counters(&self.saved(Some(namespace))?, chain);
+        counts.retain(|_, count| count.seen > 0);
+        Ok(counts.into_keys().collect())
     }
 
     /// Whether any table has a fault chain or a reference to one.

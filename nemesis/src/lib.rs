@@ -13,6 +13,7 @@
 //! | [`facility`] | The host features that faults need in addition to a sandbox |
 //! | [`firewall`] | Dropping and counting packets in a namespace |
 //! | [`impair`] | Delaying, reordering, duplicating and corrupting packets |
+//! | [`groups`] | The tiers and shards of a cluster |
 //! | [`grudge`] | The shapes of network partitions |
 //! | [`membership`] | The interface for membership changes |
 //! | [`actions`] | Administrative actions, which the caller performs |
@@ -53,6 +54,7 @@ pub mod events;
 pub mod facility;
 pub mod faults;
 pub mod firewall;
+pub mod groups;
 pub mod grudge;
 pub mod impair;
 pub mod membership;

@@ -2,7 +2,7 @@
 /** Where everything lies, from the top: axis, faults, then each node with the clients that asked it. The clients of a folded
  * node share one lane. The axis stays while the rest scrolls. */
 const Layout = (() => {
-  const AXIS = 24, FAULT = 18, GAP = 7;
+  const AXIS = 24, FAULT = 18, GAP = 7, HEADING = 20;
   /** What the lanes of clients may take together before they become thinner. */
   const ROOM = 420;
 
@@ -28,15 +28,15 @@ const Layout = (() => {
     const lane = Math.min(20, Math.max(8, Math.floor(ROOM / Math.max(1, shown.reduce((sum, each) => sum + each, 0)))));
     const laneTops = [];
     let bottom = faultsTop + faultCount * FAULT;
-    const nodes = data.groups.map(({ first, lanes }, at) => {
-      const top = bottom + GAP, lanesTop = top + node, isFolded = folded.has(at);
+    const nodes = data.groups.map(({ first, lanes, heading }, at) => {
+      const top = bottom + GAP + (heading ? HEADING : 0), lanesTop = top + node, isFolded = folded.has(at);
       for (let place = 0; place < lanes; place++) laneTops.push(lanesTop + (isFolded ? 0 : place * lane));
       bottom = lanesTop + shown[at] * lane;
       return { first, lanes, isFolded, top, lanesTop, end: bottom };
     });
     return {
       narrow, faultRows, faultsTop, nodes, lane,
-      axis: AXIS, fault: FAULT, node,
+      axis: AXIS, heading: HEADING, fault: FAULT, node,
       left: narrow ? 60 : 104,
       height: bottom + GAP,
       faultY: (at) => faultsTop + faultRows[at] * FAULT,

@@ -172,6 +172,12 @@ class RunPainter extends Painter {
     layout.nodes.forEach(({ top, lanes, isFolded }, node) => {
       const sign = lanes === 0 ? '' : isFolded ? '▸ ' : '▾ ';
       c.fillText(`${sign}${data.groups[node].node || 'unknown'}`, 4, top + layout.node / 2, layout.left - 10);
+      const { heading } = data.groups[node];
+      if (!heading) return;
+      c.fillStyle = this.colour('grid');
+      c.fillRect(0, top - layout.heading, this.width, layout.heading - 2);
+      c.fillStyle = this.colour('ink');
+      c.fillText(heading, 4, top - layout.heading / 2 - 1, this.width - 8);
     });
     c.font = this.font;
   }

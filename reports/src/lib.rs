@@ -20,6 +20,7 @@ mod counterexample;
 pub mod event_log;
 mod faults;
 mod format;
+mod groups;
 #[doc(hidden)]
 pub mod hunt;
 pub mod messages;

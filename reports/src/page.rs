@@ -50,7 +50,7 @@ pub fn render_run(report: &RunData<'_>, cause: &Cause, log: &Excerpt) -> String 
         faults: results
             .faults
             .iter()
-            .map(|fault| FaultRow::new(fault, span))
+            .map(|fault| FaultRow::new(fault, results, span))
             .collect(),
         scheduled: scheduled(results),
         proven: proven(results),
@@ -206,7 +206,10 @@ pub(crate) struct Fact {
 }
 
 fn nodes(results: &RunResults) -> String {
-    let nodes = plural(results.nodes.len() as u64, "node", "nodes");
+    let nodes = plural(results.node_count() as u64, "node", "nodes");
+    if let Some(sizes) = results.group_sizes() {
+        return format!("{nodes}: {sizes}");
+    }
     let others = [
         (results.observers, "observer", "observers"),
         (results.spares, "spare", "spares"),
@@ -423,13 +426,13 @@ struct FaultRow<'a> {
 }
 
 impl<'a> FaultRow<'a> {
-    fn new(fault: &'a FaultRecord, span: Span) -> Self {
+    fn new(fault: &'a FaultRecord, results: &RunResults, span: Span) -> Self {
         let length = fault
             .stop_ns
             .map(|stop| duration_ms(stop.saturating_sub(fault.start_ns) as f64 / 1e6));
         Self {
             fault,
-            nodes: fault.nodes.join(", "),
+            nodes: results.node_names(&fault.nodes),
             start: moment(span.seconds(fault.start_ns)),
             stop: fault
                 .stop_ns

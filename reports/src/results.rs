@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+pub use crate::groups::GroupRecord;
 use serde::{Deserialize, Serialize};
 
 use crate::assertions::{Assertion, SATISFIED};
@@ -401,6 +402,9 @@ pub struct RunResults {
     /// How many of the nodes, the last ones, are observers.
     #[serde(default)]
     pub observers: usize,
+    /// The groups of the cluster, if it has several. `observers` counts the nodes of all but the first that are among `nodes`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<GroupRecord>,
     /// How many nodes more ran, which belonged to the cluster only once a fault let them join it.
     #[serde(default, skip_serializing_if = "is_none")]
     pub spares: usize,

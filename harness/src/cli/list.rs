@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_isolation::Level;
-use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
 use splitbrain_systems::{MutantInfo, System, Venue};
 
 use crate::catalog;
@@ -233,9 +233,10 @@ fn default_mix(workload: &Workload) -> String {
 
 fn faults() -> Listing {
     let variants = |kind: FaultKind| {
-        // Those of a cluster without end: some exist in large ones alone.
+        // Some variants exist only in large clusters.
         kind.variants(usize::MAX)
-            .iter()
+            .into_iter()
+            .chain(FaultVariant::wipes().into_iter().filter(|it| it.kind() == kind))
             .map(|variant| variant.name())
             .collect::<Vec<_>>()
             .join(", ")

@@ -4,9 +4,10 @@ use std::num::NonZeroUsize;
 
 use super::{Conductor, Part, PartState};
 use crate::events::Fired;
+use crate::groups::NodeGroup;
 use crate::node::Node;
 use crate::rng;
-use crate::schedule::{FaultKind, FaultVariant, Naming, ScheduledFault, Selector, Trigger};
+use crate::schedule::{FaultKind, FaultVariant, Naming, ScheduledFault, Selector, Trigger, split_group};
 
 /// The state of the cluster that selectors refer to.
 #[derive(Default)]
@@ -15,6 +16,9 @@ pub(super) struct Selection {
     members: Vec<Node>,
     /// By ascending term; `None` in a leaderless system.
     leaders: Option<Vec<Node>>,
+    /// The groups, and the leaders of them all.
+    groups: Vec<NodeGroup>,
+    all_leaders: Vec<Node>,
     previous: Option<Vec<Node>>,
     /// The nodes of the faults that were due, the latest first. One that was not injected has none.
     due: Vec<Vec<Node>>,
@@ -33,7 +37,9 @@ impl Conductor<'_> {
         let mut selection = Selection {
             all: self.arena.nodes.nodes(),
             members: self.arena.members(),
-            leaders: self.arena.has_leader.then(self.arena.primaries),
+            leaders: self.arena.has_leader.then(|| self.arena.leaders()),
+            groups: self.arena.network.groups().to_vec(),
+            all_leaders: (self.arena.primaries)(),
             previous: self.previous.clone(),
             ..Selection::default()
         };
@@ -45,7 +51,7 @@ impl Conductor<'_> {
             matches!(part.state, PartState::InForce { .. }) && part.event.stop_ms > self.healed_by_ms
         };
         for Part { event, nodes, .. } in self.parts.iter().filter(is_active) {
-            match event.variant {
+            match event.variant.unscoped() {
                 FaultVariant::Hold(hold) if hold.is_of_one_link() => selection.receivers.extend(nodes.last()),
                 FaultVariant::Hold(hold) => {
                     selection.faulty.extend(nodes);
@@ -66,18 +72,37 @@ impl Conductor<'_> {
 impl Selection {
     /// The nodes that `on` or `peer` selects; `None` while that depends on a leader and none is known.
     pub(super) fn select(&self, text: Option<&str>) -> Option<Vec<Node>> {
-        self.filter(&selectors(text)?, &[])
+        self.filter(text, None, &[])
     }
 
-    /// Applies each selector to the result of the one before. `pair` is the node of an event and its peer.
-    fn filter(&self, selectors: &[(Selector, NonZeroUsize)], pair: &[Node]) -> Option<Vec<Node>> {
-        let mut nodes = self.all.clone();
-        for (selector, back) in selectors {
+    /// The same for the `target` of a fault, which selects within the fault's scope unless it names a group.
+    pub(super) fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        trigger: &Trigger,
+        pair: &[Node],
+    ) -> Option<Vec<Node>> {
+        self.filter(
+            trigger.target.as_deref(),
+            fault.variant.target_group(&self.groups),
+            pair,
+        )
+    }
+
+    /// Applies each selector to the result of the one before, beginning with the nodes of the group that it names, or else of
+    /// `scope`. `pair` is the node of an event and its peer.
+    fn filter(&self, text: Option<&str>, scope: Option<&NodeGroup>, pair: &[Node]) -> Option<Vec<Node>> {
+        let (named, rest) = text.and_then(|text| split_group(text, &self.groups)).unzip();
+        let (mut nodes, leaders) = match named.or(scope) {
+            Some(group) => (group.nodes.clone(), group.has_leader.then_some(&self.all_leaders)),
+            None => (self.all.clone(), self.leaders.as_ref()),
+        };
+        for (selector, back) in &selectors(rest.as_deref().or(text))? {
             let earlier = match back.get() {
                 1 => self.previous.as_ref(),
                 back => self.due.get(back - 1).filter(|nodes| !nodes.is_empty()),
             };
-            let leader = match (selector, &self.leaders) {
+            let leader = match (selector, leaders) {
                 (Selector::Leader | Selector::Follower, Some(leaders)) => {
                     Some(*leaders.iter().rfind(|leader| nodes.contains(leader))?)
                 }
@@ -113,21 +138,37 @@ impl Selection {
         }
         let node = fired.map(|fired| fired.node);
         if trigger.target.is_none() {
-            return Some(Vec::from_iter(node.filter(|_| fault.variant.targets_one())));
+            let is_in_scope = |node: &Node| {
+                fault
+                    .variant
+                    .target_group(&self.groups)
+                    .is_none_or(|it| it.nodes.contains(node))
+            };
+            return Some(Vec::from_iter(
+                node.filter(|node| fault.variant.targets_one() && is_in_scope(node)),
+            ));
         }
         let mut rng = rng::from_seed(fault.seed);
         let mut peers = fired.map_or_else(Vec::new, |fired| fired.peers.clone());
         rng::shuffle(&mut peers, &mut rng);
         peers.sort_by_key(|peer| self.leaders.iter().flatten().any(|leader| leader == peer));
         let pair = Vec::from_iter(node.into_iter().chain(peers.pop()));
-        let selectors = selectors(trigger.target.as_deref())?;
-        let mut nodes = self.filter(&selectors, &pair).filter(|nodes| !nodes.is_empty())?;
+        let mut nodes = self
+            .select_target(fault, trigger, &pair)
+            .filter(|nodes| !nodes.is_empty())?;
+        // The name of a group alone has no last word, and selects all its nodes.
+        let text = trigger.target.as_deref()?;
+        let last = match split_group(text, &self.groups) {
+            Some((group, _)) if group.name == text => None,
+            Some((_, rest)) => Some(selectors(Some(&rest))?.pop()?.0),
+            None => Some(selectors(Some(text))?.pop()?.0),
+        };
         let takes_group = fault.variant.takes_names() == Naming::Must
             || matches!(fault.variant.kind(), FaultKind::Hold | FaultKind::Drift);
         if !takes_group
             || !matches!(
-                selectors[..],
-                [.., (Selector::Previous | Selector::Others | Selector::Pair, _)]
+                last,
+                None | Some(Selector::Previous | Selector::Others | Selector::Pair)
             )
         {
             rng::shuffle(&mut nodes, &mut rng::from_seed(fault.seed));
@@ -156,6 +197,7 @@ mod tests {
             due: vec![vec![Node(1)], vec![Node(2)], Vec::new()],
             faulty: vec![Node(1)],
             receivers: vec![Node(3)],
+            ..Selection::default()
         }
     }
 
@@ -177,6 +219,27 @@ mod tests {
         }
         assert_eq!(elected.select(Some("previous:0")), None);
         assert_eq!(selection(&[Node(1)]).select(Some("healthy leader")), None);
+    }
+
+    #[test]
+    fn a_group_has_its_own_leader() {
+        let mut db = NodeGroup::new("db", vec![Node(3), Node(4)]);
+        db.has_leader = true;
+        let tiers = Selection {
+            members: Node::range(4),
+            groups: vec![NodeGroup::new("app", Node::range(2)), db],
+            all_leaders: vec![Node(2), Node(4)],
+            ..selection(&[Node(2)])
+        };
+        for (text, nodes) in [
+            ("leader", &[2][..]),
+            ("db leader", &[4]),
+            ("follower db", &[3]),
+            ("db", &[3, 4]),
+        ] {
+            let expected = nodes.iter().map(|number| Node(*number)).collect();
+            assert_eq!(tiers.select(Some(text)), Some(expected), "{text}");
+        }
     }
 
     #[test]

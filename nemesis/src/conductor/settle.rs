@@ -225,7 +225,7 @@ impl Conductor<'_> {
                 // A fault from another crate must show both that it took effect and that it ended.
                 Ok(seen)
                     if seen == Evidence::default()
-                        && matches!(part.event.variant, FaultVariant::Custom(..)) =>
+                        && matches!(part.event.variant.base(), FaultVariant::Custom(..)) =>
                 {
                     let missing =
                         "it reported no evidence; add some in both `evidence_during` and `evidence_after`";

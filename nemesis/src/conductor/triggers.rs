@@ -110,10 +110,18 @@ impl<'a> Conductor<'a> {
 
     /// Waits until the leader is known on which the target depends, because a new leader serves clients before a poll shows its role.
     /// A held event cannot wait. Returns whether a stop was requested.
-    fn await_target(&mut self, trigger: &Trigger, deadline_ns: u64) -> Result<bool, ConductError> {
+    fn await_target(
+        &mut self,
+        index: usize,
+        trigger: &Trigger,
+        deadline_ns: u64,
+    ) -> Result<bool, ConductError> {
         loop {
             self.wants_roles = !trigger.event.is_held()
-                && self.selection().select(trigger.target.as_deref()).is_none()
+                && self
+                    .selection()
+                    .select_target(self.parts[index].event, trigger, &[])
+                    .is_none()
                 && (self.clock)() < deadline_ns;
             if !self.wants_roles {
                 return Ok(false);
@@ -140,7 +148,7 @@ impl<'a> Conductor<'a> {
                 self.parts[index].state = PartState::Healed;
                 Some(reason)
             }
-            Awaited::Fired(_) if self.await_target(trigger, deadline_ns)? => return Ok(true),
+            Awaited::Fired(_) if self.await_target(index, trigger, deadline_ns)? => return Ok(true),
             Awaited::Fired(fired) => self
                 .start_fired(index, trigger, fired)?
                 .map(|cause| format!("its trigger ({trigger}) fired, but {cause}")),

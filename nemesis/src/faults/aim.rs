@@ -23,8 +23,8 @@ pub struct Aim {
     pub(super) variant: FaultVariant,
     pub(super) seed: u64,
     set: NodeSet,
-    /// The nodes that the schedule names. If there are any, they override `set`.
-    named: Vec<Node>,
+    /// If it names nodes, they override `set`.
+    scheduled: ScheduledFault,
     rng: ChaCha8Rng,
     leader_patience: Duration,
     /// Whether the fault targets the leader, but no eligible leader was known.
@@ -39,7 +39,7 @@ impl Aim {
             variant: scheduled.variant,
             seed: scheduled.seed,
             set,
-            named: scheduled.nodes.clone(),
+            scheduled: scheduled.clone(),
             rng: rng::from_seed(scheduled.seed),
             leader_patience: leader_patience(scheduled),
             leaderless: false,
@@ -49,7 +49,11 @@ impl Aim {
 
     /// Whether the schedule names the nodes.
     pub(super) fn has_names(&self) -> bool {
-        !self.named.is_empty()
+        !self.scheduled.nodes.is_empty()
+    }
+
+    pub(super) fn into_scheduled(self) -> ScheduledFault {
+        self.scheduled
     }
 
     /// Chooses among the nodes that `fits` accepts, and returns them in ascending order.
@@ -61,15 +65,14 @@ impl Aim {
         arena: Arena<'_>,
         mut fits: impl FnMut(Node, &NodeState) -> bool,
     ) -> Result<Vec<Node>, FaultError> {
-        let all = arena.nodes.nodes();
+        let all = self.eligible(arena);
         let mut candidates = Vec::new();
         for node in &all {
-            let may_be = self.named.is_empty() || self.named.contains(node);
-            if may_be && fits(*node, &arena.nodes.state(*node)?) {
+            if fits(*node, &arena.nodes.state(*node)?) {
                 candidates.push(*node);
             }
         }
-        if !self.named.is_empty() {
+        if self.has_names() {
             return Ok(candidates);
         }
         self.cut_off = leave_alone(arena.cut_off, &mut candidates);
@@ -90,7 +93,12 @@ impl Aim {
                 .iter()
                 .filter(|node| arena.nodes.has_completed(**node))
                 .count();
-            count = (count - completed).max(count.min(3));
+            let least = if self.set == NodeSet::Minority {
+                3
+            } else {
+                count.min(3)
+            };
+            count = (count - completed).max(least);
         }
         if let (NodeSet::Minority | NodeSet::Majority, Some(voters)) = (self.set, arena.membership.voters()) {
             // The size of a minority or majority follows the membership. Two remaining voters have no minority, so one
@@ -99,6 +107,27 @@ impl Aim {
             count = voters.len().max(3);
         }
         Ok(self.set.choose(&candidates, count, &leaders, &mut self.rng))
+    }
+
+    /// The nodes that it names, or else those of its scope. Each group has its own quorum, so a minority or a majority is
+    /// one of a single group, preferably of one with at least three nodes.
+    fn eligible(&mut self, arena: Arena<'_>) -> Vec<Node> {
+        let (network, mut nodes) = (arena.network, arena.nodes.nodes());
+        nodes.retain(|node| match self.has_names() {
+            true => self.scheduled.nodes.contains(node),
+            false => network.may_target(*node),
+        });
+        let needs_group =
+            matches!(self.set, NodeSet::Minority | NodeSet::Majority) && network.groups().len() > 1;
+        if !needs_group || self.has_names() || network.is_scoped() {
+            return nodes;
+        }
+        let mut groups = Vec::from_iter(network.groups());
+        rng::shuffle(&mut groups, &mut self.rng);
+        let members = arena.members();
+        let size = |nodes: &[Node]| nodes.iter().filter(|node| members.contains(node)).count().min(3);
+        let group = groups.into_iter().max_by_key(|group| size(&group.nodes));
+        group.map_or(nodes, |group| group.nodes.clone())
     }
 
     /// Adds to the evidence which nodes were skipped, and whether others were targeted because no leader was known.
@@ -116,11 +145,11 @@ impl Aim {
     }
 }
 
-/// Those of the `leaders` that a fault targets. A stall targets only the latest: a deposed leader may still report that it
-/// leads, and two stalled nodes can prevent every election.
+/// Those of the `leaders` that a fault targets. A stall and a wipe target only the latest: a deposed leader may still report
+/// that it leads, and a cluster need not tolerate them at two nodes.
 fn targeted(variant: FaultVariant, leaders: Vec<Node>) -> Vec<Node> {
     match variant.added() {
-        Some(AddedVariant::LeaderStalls) => Vec::from_iter(leaders.last().copied()),
+        Some(AddedVariant::LeaderStalls | AddedVariant::Wipe(_)) => Vec::from_iter(leaders.last().copied()),
         _ => leaders,
     }
 }
@@ -144,7 +173,7 @@ pub(super) fn choose_links(
     of_leader: bool,
     arena: Arena<'_>,
 ) -> (Vec<Node>, bool) {
-    let nodes = arena.network.nodes();
+    let nodes = arena.network.targets();
     if !scheduled.nodes.is_empty() {
         return (scheduled.nodes.clone(), false);
     }
@@ -168,7 +197,7 @@ pub(super) fn leader_patience(scheduled: &ScheduledFault) -> Duration {
 /// The `candidates` that are leaders. Waits for one for at most `patience`, and not at all in a leaderless system.
 pub(super) fn find_leaders(arena: Arena<'_>, candidates: &[Node], patience: Duration) -> Vec<Node> {
     match arena.has_leader {
-        true => wait_for_leaders(arena.primaries, candidates, patience),
+        true => wait_for_leaders(&|| arena.leaders(), candidates, patience),
         false => Vec::new(),
     }
 }

@@ -99,7 +99,7 @@ impl Fault for Flapping {
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let mut rng = rng::from_seed(self.seed);
-        self.grudge = flapping_links(&arena.members(), &mut rng);
+        self.grudge = flapping_links(&arena.links(), &mut rng);
         let (with_workloads, _) = workloads::place(&self.grudge, arena, self.seed);
         let drops = Treated::by_grudge(Treatment::Sever, &with_workloads, arena.network)?;
         let seen = Seen {

@@ -62,10 +62,16 @@ impl Hold {
         if let [from, to, ..] = self.scheduled.nodes[..] {
             return Some((from, to));
         }
-        let (from, mut peers) = (*self.nodes.first()?, arena.members());
+        let (from, mut peers) = match arena.network.spans_groups() {
+            true => (*self.nodes.first()?, arena.network.ends()),
+            false => (*self.nodes.first()?, arena.members()),
+        };
         rng::shuffle(&mut peers, &mut rng::from_seed(self.scheduled.seed));
-        peers.extend((arena.primaries)());
-        Some((from, *peers.iter().rfind(|peer| **peer != from)?))
+        peers.extend(arena.leaders());
+        Some((
+            from,
+            *peers.iter().rfind(|peer| arena.network.covers(from, **peer))?,
+        ))
     }
 }
 
@@ -81,7 +87,7 @@ impl Fault for Hold {
         if self.variant.is_of_one_link() {
             let flow = events
                 .triggering_flow()
-                .filter(|_| self.scheduled.nodes.len() < 2);
+                .filter(|flow| self.scheduled.nodes.len() < 2 && arena.network.covers(flow.from, flow.to));
             self.links.extend(
                 flow.map(|flow| (flow.from, flow.to))
                     .or_else(|| self.choose_link(arena)),
@@ -93,7 +99,10 @@ impl Fault for Hold {
         } else {
             let (outgoing, incoming) = self.variant.directions();
             for node in &self.nodes {
-                for peer in all.iter().filter(|peer| !self.nodes.contains(peer)) {
+                for peer in all
+                    .iter()
+                    .filter(|peer| !self.nodes.contains(peer) && arena.network.covers(*node, **peer))
+                {
                     self.links.extend(outgoing.then_some((*node, *peer)));
                     self.links.extend(incoming.then_some((*peer, *node)));
                 }

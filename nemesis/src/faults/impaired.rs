@@ -160,7 +160,7 @@ impl Fault for Impaired {
         let of_leader = self.scheduled.variant.aims_at_leader();
         (self.struck, self.leaderless) = choose_links(&self.scheduled, of_leader, arena);
         let struck = &self.struck;
-        let impaired = |from: &Node, to: &Node| from != to && (struck.contains(from) || struck.contains(to));
+        let impaired = |from: &Node, to: &Node| arena.network.affects(struck, *from, *to);
         let sources = |to: &Node| nodes.iter().copied().filter(|from| impaired(from, to)).collect();
         self.plan = nodes.iter().map(|to| (*to, sources(to))).collect();
         self.refused = refused(arena.network)?;

@@ -1,10 +1,10 @@
 //! Kills: processes are terminated with SIGKILL, which they cannot catch, and later restarted.
 //!
 //! A kill is confirmed if wait(2) reported signal 9, the node stayed down until its restart, and a new process
-//! then ran.
+//! then ran. The variants `wipe` and `wipe-leader` erase the node's data before its restart, as a new disk would.
 
 use super::aim::Aim;
-use super::{Arena, Evidence, Fault, FaultError, parallel};
+use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::node::Node;
 use crate::process::{Death, Killed, NodeState, ProcessError};
 
@@ -14,6 +14,8 @@ pub(super) struct Kill {
     killed: Vec<(Node, Killed)>,
     /// The chosen nodes that crashed before the signal.
     too_late: Vec<Death>,
+    /// The number of files that were erased.
+    erased: Option<usize>,
 }
 
 impl Kill {
@@ -22,11 +24,19 @@ impl Kill {
             aim,
             killed: Vec::new(),
             too_late: Vec::new(),
+            erased: None,
         }
     }
 }
 
 impl Fault for Kill {
+    fn take_effects(&mut self) -> Effects {
+        Effects {
+            found_no_data: self.erased == Some(0),
+            ..Effects::default()
+        }
+    }
+
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let is_alive =
             |_, state: &NodeState| matches!(state, NodeState::Running { .. } | NodeState::Paused { .. });
@@ -42,7 +52,15 @@ impl Fault for Kill {
                 Err(error) => first_error = first_error.and(Err(error)),
             }
         }
-        first_error.map(|()| self.killed.iter().map(|(node, _)| *node).collect())
+        first_error?;
+        if let Some((node, _)) = self.killed.first().filter(|_| self.aim.variant.erases_data()) {
+            let erased = arena.node_control()?.erase(*node);
+            self.erased =
+                Some(erased.map_err(|error| {
+                    FaultError::Custom(format!("cannot erase the data of {node}: {error}"))
+                })?);
+        }
+        Ok(self.killed.iter().map(|(node, _)| *node).collect())
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
@@ -56,6 +74,12 @@ impl Fault for Kill {
             if arena.nodes.state(*node)? != NodeState::Down {
                 evidence.add(false, format!("{node} did not stay down"));
             }
+        }
+        if let (Some(files), Some((node, _))) = (self.erased, self.killed.first()) {
+            evidence.add(
+                true,
+                format!("the data directory of {node} was erased; files in it: {files}"),
+            );
         }
         for death in &self.too_late {
             evidence.add(false, format!("{death}; it could not be killed"));

@@ -73,7 +73,7 @@ impl Loss {
 
     /// Chooses the nodes whose packets are dropped.
     fn struck(&mut self, arena: Arena<'_>) -> Vec<Node> {
-        let nodes = arena.network.nodes();
+        let nodes = arena.network.targets();
         match self.variant {
             _ if !self.named.is_empty() => self.named.clone(),
             LossVariant::All10Percent | LossVariant::All30Percent => nodes.to_vec(),
@@ -114,7 +114,7 @@ impl Fault for Loss {
         let (nodes, struck) = (arena.network.nodes(), self.struck(arena));
         let pairs = nodes.iter().flat_map(|from| nodes.iter().map(|by| (*from, *by)));
         self.ways = pairs
-            .filter(|(from, by)| from != by && (struck.contains(from) || struck.contains(by)))
+            .filter(|(from, by)| arena.network.affects(&struck, *from, *by))
             .collect();
         let with_sources = |by: Node| (by, arena.network.affected_peers(by, &struck));
         let plan = arena.network.hosts().into_iter().map(with_sources).collect();
@@ -163,7 +163,7 @@ impl Fault for Loss {
             let done = "targeted with packet loss";
             evidence
                 .sentences
-                .push(instead_of_leader(&arena.network.nodes()[..1], done));
+                .push(instead_of_leader(&arena.network.targets()[..1], done));
         }
         Ok(evidence)
     }

@@ -18,6 +18,7 @@
 
 mod action;
 mod aim;
+mod client_partition;
 mod clients;
 mod clock;
 mod commanded;
@@ -38,7 +39,9 @@ mod power;
 mod refusing;
 mod reset;
 mod right_clock;
+mod scoped;
 mod sightings;
+mod single_process;
 mod slow;
 mod slow_cpu;
 mod slow_disk;
@@ -59,7 +62,7 @@ pub(crate) use right_clock::check_clocks_are_right;
 pub(crate) use traitor::check_nobody_lies;
 pub(crate) use whole::check_network_is_whole;
 
-use crate::actions::Actions;
+use crate::actions::{Actions, NodeControl};
 use crate::commands::FaultCommands;
 use crate::disk::{Corruption, Disk, DiskError, Refusal, Tail};
 use crate::firewall::{FirewallError, Treatment};
@@ -80,10 +83,10 @@ pub struct Arena<'a> {
     pub network: &'a Network,
     /// The processes.
     pub nodes: &'a dyn Nodes,
-    /// Returns the nodes that currently claim to be the leader, with the most recently elected last. The result is
-    /// empty if no leader is known.
+    /// Returns the nodes that currently claim to be the leader of their group, with the most recently elected of each group
+    /// last. The result is empty if no leader is known.
     pub primaries: &'a (dyn Fn() -> Vec<Node> + Sync),
-    /// Whether the system has leaders.
+    /// Whether the nodes with clients have leaders.
     pub has_leader: bool,
     /// Reports the cluster states that faults wait for.
     pub moments: &'a dyn Moments,
@@ -111,13 +114,44 @@ impl<'a> Arena<'a> {
         self.actions?.commands()
     }
 
-    /// The current members, excluding spare nodes and nodes that have left or completed. A fault that affects no member
-    /// tests nothing.
+    fn node_control(&self) -> Result<&'a dyn NodeControl, FaultError> {
+        let control = self.actions.and_then(Actions::node_control);
+        control.ok_or_else(|| {
+            FaultError::Custom(
+                "the processes and data of this cluster cannot be controlled; omit the fault".to_owned(),
+            )
+        })
+    }
+
+    /// The links of the [members](Self::members) within the scope, each once.
+    fn links(&self) -> Vec<(Node, Node)> {
+        let members = self.members();
+        let mut ends = self.network.ends();
+        ends.retain(|node| members.contains(node) || !self.network.may_target(*node));
+        let pairs = ends.iter().flat_map(|a| ends.iter().map(move |b| (*a, *b)));
+        pairs
+            .filter(|(a, b)| a < b && self.network.covers(*a, *b))
+            .collect()
+    }
+
+    /// The leaders of the scope, or else of the nodes with clients. The most recently elected is last.
+    pub(crate) fn leaders(&self) -> Vec<Node> {
+        let (network, mut leaders) = (self.network, (self.primaries)());
+        let is_in_later_group = |node| network.groups().iter().skip(1).any(|it| it.nodes.contains(&node));
+        leaders.retain(|node| match network.is_scoped() {
+            true => network.may_target(*node),
+            false => !is_in_later_group(*node),
+        });
+        leaders
+    }
+
+    /// The current members within the scope, excluding spare nodes and nodes that have left or completed. A fault that
+    /// affects no member tests nothing.
     pub(crate) fn members(&self) -> Vec<Node> {
         let (can_change, members) = (self.membership.can_change(), self.membership.in_force().members);
         let mut nodes = self.nodes.nodes();
         nodes.retain(|node| !can_change.contains(node) || members.contains(node));
-        nodes.retain(|node| !self.nodes.has_completed(*node));
+        nodes.retain(|node| !self.nodes.has_completed(*node) && self.network.may_target(*node));
         nodes
     }
 }
@@ -191,6 +225,8 @@ pub struct Effects {
     pub partly_skewed_nodes: Vec<Node>,
     /// Whether the fault applied to none of the system's own packets.
     pub found_no_traffic: bool,
+    /// Whether a wipe found no file to erase.
+    pub found_no_data: bool,
 }
 
 impl Effects {
@@ -199,6 +235,8 @@ impl Effects {
     pub fn why_ineffective(&self) -> Option<&'static str> {
         if self.found_no_traffic {
             Some("the system sent no packets over the affected links")
+        } else if self.found_no_data {
+            Some("the data directory had no files to erase")
         } else if self.disk_requests == Some(0) {
             Some("the disks rejected or delayed no request of a node")
         } else if self.has_failed_allocation == Some(false) && !self.has_failed_load {
@@ -327,11 +365,19 @@ pub(crate) fn stalled_clock(aim: Aim) -> Box<dyn Fault> {
     Box::new(clock::Clock::new(aim, clock::Bend::Rate(STALLED_RATE), seed))
 }
 
+/// The fault of a variant that has a scope or erases data, for a program that builds it through its handle.
+pub(crate) fn build_added(aim: Aim) -> Box<dyn Fault> {
+    build(&aim.into_scheduled())
+}
+
 /// The fault that `scheduled` describes.
 #[must_use]
 pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
+    if let Some(scope) = scheduled.variant.scope() {
+        return Box::new(scoped::Scoped::new(scheduled, scope));
+    }
     let aim = |set| Aim::new(set, scheduled);
-    match scheduled.variant {
+    match scheduled.variant.base() {
         FaultVariant::Partition(_) => Box::new(partition::Partition::new(scheduled.clone(), Treatment::Drop)),
         FaultVariant::Kill(set) => Box::new(kill::Kill::new(aim(set))),
         FaultVariant::Pause(set) => Box::new(pause::Pause::new(aim(set))),

@@ -22,11 +22,11 @@ use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::treated::Treated;
 use super::{Arena, Effects, Evidence, Fault, FaultError, workloads};
 use crate::firewall::{Firewall, Treatment};
-use crate::grudge::{Grudge, PartitionShape};
+use crate::grudge::{CutShape, Grudge, PartitionShape};
 use crate::network::{Channel, Endpoint, Network, ProbeRound};
 use crate::node::Node;
 use crate::rng;
-use crate::schedule::{FaultVariant, ScheduledFault};
+use crate::schedule::{FaultVariant, Naming, ScheduledFault};
 
 /// The timeout of probes that should arrive. Delivery takes microseconds, except on an overloaded machine.
 const PROBE_PATIENCE: Duration = Duration::from_secs(1);
@@ -80,7 +80,7 @@ impl Partition {
 
     /// Chooses the links to block.
     pub(super) fn choose(&mut self, arena: Arena<'_>) {
-        let nodes = arena.network.nodes();
+        let (network, nodes) = (arena.network, &arena.network.ends()[..]);
         let seeks_leader = self.scheduled.nodes.is_empty()
             && self.scheduled.variant == FaultVariant::Partition(PartitionShape::IsolatedLeader);
         let primaries = match seeks_leader {
@@ -88,7 +88,14 @@ impl Partition {
             false => Vec::new(),
         };
         self.leaderless = seeks_leader && primaries.is_empty();
-        self.grudge = self.scheduled.drawn_grudge(nodes, &primaries);
+        if network.spans_groups() && self.scheduled.nodes.is_empty() {
+            self.scheduled.nodes = near_end(&self.scheduled, arena, &primaries);
+        }
+        let drawn = self.scheduled.drawn_grudge(nodes, &primaries);
+        self.grudge = drawn.only(|a, b| network.covers(a, b));
+        if network.spans_groups() && self.grudge.is_empty() {
+            self.grudge = Grudge::isolating(&self.scheduled.nodes, nodes).only(|a, b| network.covers(a, b));
+        }
         if self.scheduled.nodes.is_empty() {
             self.instead = instead(&self.grudge, nodes, &arena.members(), self.scheduled.seed);
         }
@@ -105,7 +112,15 @@ impl Partition {
         }
         let drops = Treated::by_grudge(self.treatment, &grudge, arena.network)?;
         self.drops.insert(drops).apply(arena.network)?;
-        Ok(self.grudge.struck(arena.network.nodes()))
+        Ok(self.affected(arena))
+    }
+
+    /// The nodes to report as affected.
+    fn affected(&self, arena: Arena<'_>) -> Vec<Node> {
+        match arena.network.spans_groups() && self.scheduled.variant.takes_names() != Naming::MustNot {
+            true => self.scheduled.nodes.clone(),
+            false => self.grudge.struck(arena.network.nodes()),
+        }
     }
 
     /// How many packets were dropped for each `(by, from)` with any, and in total. The total includes the links of workloads.
@@ -178,8 +193,9 @@ impl Fault for Partition {
         }
         evidence.sentences.extend(self.of_workloads.iter().cloned());
         if self.leaderless {
-            let isolated = self.grudge.struck(arena.network.nodes());
-            evidence.sentences.push(instead_of_leader(&isolated, "isolated"));
+            evidence
+                .sentences
+                .push(instead_of_leader(&self.affected(arena), "isolated"));
         }
         if let Some(member) = self.instead {
             let sentence = format!(
@@ -201,6 +217,20 @@ impl Fault for Partition {
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         evidence_of_healing(arena, self.channel, "all nodes")
+    }
+}
+
+/// The nodes that a partition between two groups separates from the other group.
+fn near_end(scheduled: &ScheduledFault, arena: Arena<'_>, leaders: &[Node]) -> Vec<Node> {
+    let mut members = arena.members();
+    match scheduled.variant {
+        FaultVariant::Partition(PartitionShape::Halves) | FaultVariant::Cut(CutShape::Reset) => members,
+        _ if !leaders.is_empty() => leaders.to_vec(),
+        _ => {
+            rng::shuffle(&mut members, &mut rng::from_seed(scheduled.seed));
+            members.truncate(1);
+            members
+        }
     }
 }
 

@@ -108,7 +108,7 @@ impl Power {
 
     /// In a cluster-wide power failure, the nodes that are already down also lose power.
     fn darken_the_rest(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
-        for node in arena.nodes.nodes() {
+        for node in arena.network.targets().iter().copied() {
             let struck = self.killed.iter().any(|(killed, _)| *killed == node);
             if self.of_all && !struck && arena.nodes.state(node)? == NodeState::Down {
                 self.seen

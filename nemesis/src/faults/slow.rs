@@ -106,12 +106,14 @@ impl Fault for Slow {
     }
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
-        let (nodes, shaper) = (arena.network.nodes(), Shaper::find()?);
+        let (nodes, shaper) = (&arena.network.ends()[..], Shaper::find()?);
         let of_leader = self.scheduled.variant.aims_at_leader();
         (self.struck, self.leaderless) = choose_links(&self.scheduled, of_leader, arena);
         let struck = &self.struck;
-        let slow = |from: &Node, to: &Node| from != to && (struck.contains(from) || struck.contains(to));
+        let slow = |from: &Node, to: &Node| arena.network.affects(struck, *from, *to);
         let receivers = |from: &Node| nodes.iter().copied().filter(|to| slow(from, to)).collect();
+        let is_slowed = |from: &Node| nodes.iter().any(|to| slow(from, to));
+        let nodes = &Vec::from_iter(nodes.iter().copied().filter(is_slowed))[..];
         self.plan = nodes.iter().map(|from| (*from, receivers(from))).collect();
         // A failed addition may be partly in effect, so it is removed like the others.
         self.limited = nodes.to_vec();
@@ -158,7 +160,7 @@ impl Fault for Slow {
                 }
             }
             // A busy host can send a burst so slowly that it never fills a bucket.
-            waited = waits(arena)?;
+            waited = waits(arena, &self.limited)?;
             if waited.values().all(|count| *count > 0)
                 && seen
                     .values()
@@ -270,8 +272,8 @@ fn carried(round: &ProbeRound<'_>, from: Endpoint, receivers: &[Node], sending: 
     }
 }
 
-fn waits(arena: Arena<'_>) -> Result<BTreeMap<Node, u64>, FaultError> {
-    let (shaper, nodes) = (Shaper::find()?, arena.network.nodes());
+fn waits(arena: Arena<'_>, nodes: &[Node]) -> Result<BTreeMap<Node, u64>, FaultError> {
+    let shaper = Shaper::find()?;
     let results = parallel::for_each(nodes, |node| {
         Ok(shaper.waits(Some(arena.network.namespace(*node)), NODE_LINK)?)
     });

@@ -19,7 +19,8 @@ pub(super) fn spares_clients(variant: FaultVariant, has_leader: bool) -> bool {
     }
 }
 
-/// `grudge` with each workload next to a random node, whose blocked links it shares, and a sentence about each.
+/// `grudge` with each workload next to a random node, whose blocked links it shares, and a sentence about each. A scope
+/// excludes the links of workloads.
 pub(super) fn place(grudge: &Grudge, arena: Arena<'_>, seed: u64) -> (Grudge, Vec<String>) {
     let (mut extended, mut sentences) = (grudge.clone(), Vec::new());
     let mut rng = rng::from_seed_and_stream(seed, STREAM);
@@ -30,7 +31,7 @@ pub(super) fn place(grudge: &Grudge, arena: Arena<'_>, seed: u64) -> (Grudge, Ve
         .network
         .workloads()
         .iter()
-        .filter(|_| !candidates.is_empty())
+        .filter(|_| !candidates.is_empty() && !arena.network.is_scoped())
     {
         let neighbor = candidates[rng::below(candidates.len() as u64, &mut rng) as usize];
         for (by, from) in grudge.pairs() {

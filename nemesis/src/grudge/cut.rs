@@ -109,19 +109,15 @@ pub(crate) fn without_clients(named: &[Node], nodes: &[Node], rng: &mut ChaCha8R
     some_of(nodes, nodes.len().saturating_sub(1) / 2, named, rng)
 }
 
-/// The links that flap. Each is chosen with a probability of one half, and there is at least one.
-pub(crate) fn flapping_links(nodes: &[Node], rng: &mut ChaCha8Rng) -> Grudge {
-    let mut links: Vec<(Node, Node)> = Vec::new();
-    for (index, a) in nodes.iter().enumerate() {
-        links.extend(nodes[index + 1..].iter().map(|b| (*a, *b)));
-    }
+/// Those of the `links` that flap. Each is chosen with a probability of one half, and there is at least one.
+pub(crate) fn flapping_links(links: &[(Node, Node)], rng: &mut ChaCha8Rng) -> Grudge {
     let mut grudge = Grudge::default();
-    for (a, b) in &links {
+    for (a, b) in links {
         if rng::below(2, rng) == 0 {
             grudge.cut(*a, *b);
         }
     }
-    if let (true, Some((a, b))) = (grudge.is_empty(), pick(&links, rng)) {
+    if let (true, Some((a, b))) = (grudge.is_empty(), pick(links, rng)) {
         grudge.cut(a, b);
     }
     grudge
@@ -204,7 +200,7 @@ mod tests {
         fn what_follows_from_a_draw_is_never_empty_nor_about_others(count in 2..10_u16, seed: u64) {
             let nodes = Node::range(count);
             let random = CutShape::Random.grudge(&[], &nodes, &mut rng::from_seed(seed));
-            let flapping = flapping_links(&nodes, &mut rng::from_seed(seed));
+            let flapping = flapping_links(&Vec::from_iter(Grudge::isolating(&nodes, &nodes).pairs().filter(|(a, b)| a < b)), &mut rng::from_seed(seed));
             prop_assert!(flapping.pairs().all(|(by, from)| flapping.drops(from, by)));
             for grudge in [random, flapping] {
                 prop_assert!(!grudge.is_empty());

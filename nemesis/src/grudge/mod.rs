@@ -59,6 +59,15 @@ impl Grudge {
             .flat_map(|(by, sources)| sources.iter().map(move |from| (*by, *from)))
     }
 
+    /// The same without the links that `keeps` rejects.
+    pub(crate) fn only(&self, keeps: impl Fn(Node, Node) -> bool) -> Self {
+        let mut grudge = Self::default();
+        for (by, from) in self.pairs().filter(|(by, from)| keeps(*by, *from)) {
+            grudge.drop_packets(by, from);
+        }
+        grudge
+    }
+
     /// Whether no link is blocked.
     #[must_use]
     pub fn is_empty(&self) -> bool {

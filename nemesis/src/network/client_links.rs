@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::{HARNESS_ADDRESS, Network};
-use crate::firewall::{Firewall, FirewallError};
+use crate::firewall::{CLIENT_METER, Firewall, FirewallError};
 use crate::node::Node;
 
 /// The nodes that are not known to have clients, each with the addresses whose packets would show that it has.
@@ -49,13 +49,13 @@ impl Network {
         let firewall = Firewall::find()?;
         if !self.client_links.is_counting.swap(true, Ordering::SeqCst) {
             for (node, sources) in &self.client_links.uncertain {
-                firewall.add_meter(self.namespace(*node), sources)?;
+                firewall.add_meter(self.namespace(*node), CLIENT_METER, sources)?;
             }
         }
         Ok(())
     }
 
-    /// The nodes that no client has used. Packets are counted only in a schedule with `cut:clients`.
+    /// The nodes that no client has used. Packets are counted only in a schedule that affects the links of clients.
     ///
     /// # Errors
     /// If iptables fails.
@@ -66,7 +66,11 @@ impl Network {
                 continue;
             }
             let is_counted = !sources.is_empty() && self.client_links.is_counting.load(Ordering::SeqCst);
-            if !is_counted || Firewall::find()?.metered(self.namespace(*node))? == 0 {
+            if !is_counted
+                || Firewall::find()?
+                    .metered(self.namespace(*node), CLIENT_METER)?
+                    .is_empty()
+            {
                 unused.push(*node);
             }
         }

@@ -19,6 +19,7 @@ mod links;
 pub(crate) mod loopback;
 mod namespace;
 mod probe;
+mod scope;
 mod tcp;
 
 use std::io;
@@ -34,6 +35,7 @@ pub use probe::{Arrival, Channel, DATAGRAM_BYTES_MIN, Endpoint, ProbeRound};
 use splitbrain_clock::real;
 
 use crate::events::Events;
+use crate::groups::NodeGroup;
 use crate::impair::{ImpairError, Impairer};
 use crate::node::Node;
 use blocked::BlockedLinks;
@@ -96,6 +98,11 @@ pub struct Network {
     impairers: Arc<[Impairer]>,
     blocked: Arc<Mutex<Option<BlockedLinks>>>,
     events: Events,
+    groups: Arc<[NodeGroup]>,
+    /// Whether the packets between the nodes are counted.
+    is_counting: bool,
+    /// The part that the fault with this clone can affect; `None` for all.
+    part: Option<scope::Part>,
 }
 
 impl Network {
@@ -143,6 +150,9 @@ impl Network {
             probes,
             blocked: Arc::default(),
             events: Events::default(),
+            groups: Arc::new([]),
+            is_counting: false,
+            part: None,
         };
         network.wait_until_ready()?;
         Ok(network.with_workloads(Vec::new()))
@@ -161,6 +171,9 @@ impl Network {
             impairers: Arc::new([]),
             blocked: Arc::default(),
             events: Events::default(),
+            groups: Arc::new([]),
+            is_counting: false,
+            part: None,
         }
     }
 
@@ -211,7 +224,7 @@ impl Network {
 
     /// The peers of `host` whose link to it is affected by a fault of the links of `targets`.
     pub(crate) fn affected_peers(&self, host: Node, targets: &[Node]) -> Vec<Ipv4Addr> {
-        let is_affected = |peer: &Node| *peer != host && (targets.contains(peer) || targets.contains(&host));
+        let is_affected = |peer: &Node| self.affects(targets, host, *peer);
         self.hosts()
             .into_iter()
             .filter(is_affected)

@@ -63,7 +63,7 @@ impl FaultVariant {
     pub(crate) fn corruption(self) -> Option<Corruption> {
         match self.added()? {
             AddedVariant::MinorityCorruption(corruption) => Some(corruption),
-            AddedVariant::LeaderStalls => None,
+            _ => None,
         }
     }
 
@@ -83,7 +83,8 @@ impl FaultVariant {
     pub(super) fn exists(self, count: usize) -> bool {
         match self.added() {
             Some(AddedVariant::MinorityCorruption(_)) => count >= NODES_MIN,
-            Some(AddedVariant::LeaderStalls) => true,
+            // `check_scope` knows the size of a scope.
+            Some(AddedVariant::LeaderStalls | AddedVariant::Wipe(_) | AddedVariant::Scoped { .. }) => true,
             None => self.kind().variants(count).contains(&self),
         }
     }

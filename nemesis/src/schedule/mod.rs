@@ -17,6 +17,7 @@ mod moment;
 mod repeat;
 mod room;
 mod rounds;
+mod scope;
 mod sequence;
 mod trigger;
 mod variants;
@@ -35,7 +36,9 @@ pub use kinds::{FaultKind, FaultKindError};
 pub use links::{DelayVariant, LinksVariant};
 pub use mixture::Mixture;
 pub use moment::{Moment, Moments, NoMoments};
+pub use scope::{Request, Scope};
 pub use sequence::Sequence;
+pub(crate) use trigger::split_group;
 pub use trigger::{EventKind, FileOp, Selector, Trigger};
 pub use variants::{
     ClockVariant, DRIFT, DRIFT_PPM, DriftVariant, FaultVariant, FileCorruption, LossVariant,
@@ -108,11 +111,19 @@ impl ScheduledFault {
         Duration::from_millis(self.stop_ms.saturating_sub(self.start_ms))
     }
 
-    /// Whether it takes the leader away from the other nodes for its whole duration.
+    /// Whether it has no scope, and takes the leader away from the other nodes for its whole duration.
     #[must_use]
     pub fn removes_leader(&self) -> bool {
+        self.variant.scope().is_none() && self.removes_own_leader()
+    }
+
+    /// The same for the leader of its scope, if it has one.
+    #[must_use]
+    pub fn removes_own_leader(&self) -> bool {
         let variant = self.variant;
-        variant.aims_at_leader() && (variant.kind() == FaultKind::Partition || variant.stops_all_the_while())
+        let isolates =
+            variant.kind() == FaultKind::Partition && matches!(variant.scope(), None | Some(Scope::Group(_)));
+        variant.aims_at_leader() && (isolates || variant.stops_all_the_while())
     }
 
     /// Whether it removes the leader without closing its connections, so that the other nodes notice only by a timeout.

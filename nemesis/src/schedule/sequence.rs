@@ -3,18 +3,23 @@
 //! Its times are lower bounds. The run extends each fault that [awaits a takeover](ScheduledFault::awaits_takeover), and each gap
 //! until the cluster serves again. The first pass has every requested type. Random episodes and further passes fill the rest.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod parts;
+
+use std::collections::BTreeSet;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng as _;
 
-use super::generate::{Bag, finish};
+use super::generate::finish;
 use super::{
-    FaultKind, FaultVariant, HoldVariant, Intervals, Schedule, ScheduleError, ScheduledFault, UpgradeVariant,
+    FaultKind, FaultVariant, HoldVariant, Intervals, Request, Schedule, ScheduleError, ScheduledFault, Scope,
+    UpgradeVariant,
 };
+use crate::groups::NodeGroup;
 use crate::grudge::{CutShape, PartitionShape};
 use crate::node::{Node, NodeSet};
 use crate::rng;
+use parts::{CUT_OFF, LOSE_RESPONSES, Part};
 
 /// The random stream, distinct from those of the other generators.
 const STREAM: u64 = 1 << 25;
@@ -52,7 +57,7 @@ const ISOLATE_ONE: FaultVariant = FaultVariant::Partition(PartitionShape::One);
 pub struct Sequence {
     /// The fault types.
     pub kinds: Vec<FaultKind>,
-    /// The variants to use. A type with none in this set uses all of its variants.
+    /// The variants to use, as [`Request::split`] takes them.
     pub variants: BTreeSet<FaultVariant>,
     /// The number of nodes.
     pub count: usize,
@@ -66,6 +71,10 @@ pub struct Sequence {
     pub partition_ms: u64,
     /// The duration of the first pause, in milliseconds.
     pub pause_ms: u64,
+    /// The groups. The first has the nodes with clients.
+    pub groups: Vec<NodeGroup>,
+    /// The pairs of them that [communicate](crate::network::Network::linked_groups), as ascending indexes.
+    pub links: BTreeSet<(usize, usize)>,
     /// Unlike `#[non_exhaustive]`, this allows the struct update syntax in other crates.
     #[doc(hidden)]
     pub non_exhaustive: (),
@@ -77,27 +86,24 @@ impl Sequence {
     /// # Errors
     /// If the cluster is too small for a type or a variant.
     pub fn generate(&self, seed: u64, end_ms: u64) -> Result<Schedule, ScheduleError> {
-        let mut bags = BTreeMap::new();
-        for kind in &self.kinds {
-            bags.insert(*kind, Bag::of(*kind, self.count, &self.variants)?);
-        }
+        let requests = Request::split(&self.kinds, &self.variants);
+        let parts = requests.iter().map(|request| Part::new(self, request));
+        let mut parts = parts.collect::<Result<Vec<_>, _>>()?;
         let intervals = Intervals::for_time_limit(end_ms.max(30_000));
         let mut builder = Builder {
-            sequence: self,
-            bags,
+            part: Part::default(),
             intervals,
             rng: rng::from_seed_and_stream(seed, STREAM),
             faults: Vec::new(),
             episodes: Vec::new(),
             now_ms: intervals.head_ms,
-            background: VecDeque::new(),
             stops: [0, 1],
         };
-        builder.pass();
+        builder.for_each(&mut parts, Builder::pass);
         let required = builder.faults.len();
         while builder.now_ms < end_ms && required > 0 {
-            builder.random_episodes();
-            builder.pass();
+            builder.for_each(&mut parts, Builder::random_episodes);
+            builder.for_each(&mut parts, Builder::pass);
         }
         let fitting = builder.episodes.iter().rfind(|(_, stop_ms)| *stop_ms <= end_ms);
         builder
@@ -112,7 +118,7 @@ impl ScheduledFault {
     #[must_use]
     pub fn awaits_takeover(&self) -> bool {
         let removes_one = self.nodes.len() == 1 && (self.alone || self.variant.stops_all_the_while());
-        (self.removes_leader() || removes_one) && self.stop_ms >= self.start_ms + TAKEOVER_MS.0
+        (self.removes_own_leader() || removes_one) && self.stop_ms >= self.start_ms + TAKEOVER_MS.0
     }
 }
 
@@ -127,7 +133,7 @@ fn degrades(kind: FaultKind) -> bool {
 /// If a fault among `all` may select only unused links or nodes without files, a variant of its type that does not.
 fn wider_variant(fault: &ScheduledFault, all: &[ScheduledFault]) -> Option<FaultVariant> {
     use FaultVariant::{Cut, Hold, Power, SlowDisk, TornWrite};
-    let wider = match fault.variant {
+    let wider = match fault.variant.unscoped() {
         Cut(CutShape::Random | CutShape::Flapping) => Cut(CutShape::Reset),
         Hold(hold) if hold.is_of_one_link() => Hold(HoldVariant::One),
         Power(_) => Power(NodeSet::All),
@@ -137,16 +143,16 @@ fn wider_variant(fault: &ScheduledFault, all: &[ScheduledFault]) -> Option<Fault
     };
     let spares_a_node =
         |other: &ScheduledFault| other.alone && (other.start_ms..other.stop_ms).contains(&fault.start_ms);
-    (wider != fault.variant || all.iter().any(spares_a_node)).then_some(wider)
+    (wider != fault.variant.unscoped() || all.iter().any(spares_a_node)).then_some(wider)
 }
 
 /// A fault without its times: its variant, the node that it names, and the range of its duration.
 #[derive(Clone, Copy)]
 struct Step(FaultVariant, Option<Node>, (u64, u64));
 
-struct Builder<'a> {
-    sequence: &'a Sequence,
-    bags: BTreeMap<FaultKind, Bag>,
+struct Builder {
+    /// The part to which the next faults belong.
+    part: Part,
     intervals: Intervals,
     rng: ChaCha8Rng,
     faults: Vec<ScheduledFault>,
@@ -154,37 +160,47 @@ struct Builder<'a> {
     episodes: Vec<(usize, u64)>,
     /// When the next episode starts.
     now_ms: u64,
-    /// The faults that accompany the next episodes, one each.
-    background: VecDeque<FaultVariant>,
     /// How many faults have stopped the leader, and all nodes.
     stops: [usize; 2],
 }
 
-impl Builder<'_> {
+impl Builder {
+    fn for_each(&mut self, parts: &mut [Part], add: fn(&mut Self)) {
+        for part in parts {
+            std::mem::swap(&mut self.part, part);
+            add(self);
+            std::mem::swap(&mut self.part, part);
+        }
+    }
+
     /// The episodes that expose most bugs, and at least one fault of each type.
     fn pass(&mut self) {
         let first = self.faults.len();
-        let mut turns: Vec<Option<Node>> = self.sequence.nodes.iter().copied().map(Some).collect();
+        let mut turns: Vec<Option<Node>> = self.part.sequence.nodes.iter().copied().map(Some).collect();
         rng::shuffle(&mut turns, &mut self.rng);
-        turns.resize(self.sequence.count.min(TURNS_MAX), None);
-        let kinds = Vec::from_iter(self.bags.keys().copied());
+        turns.resize(self.part.turns.min(TURNS_MAX), None);
+        let kinds = Vec::from_iter(self.part.bags.keys().copied());
+        self.interrupt_requests();
         for kind in kinds.iter().filter(|kind| degrades(**kind)) {
             for _ in 0..self.needed(*kind) {
                 let variant = self.draw(*kind);
-                self.background.push_back(variant);
+                self.part.background.push_back(variant);
             }
         }
-        match self.sequence.has_leader {
+        match self.part.sequence.has_leader {
             true => self.depose_leaders(&turns),
             false => self.remove_in_turn(&turns),
         }
         if self.has_all_variants(FaultKind::Partition) {
             // A node that receives nothing still delivers its requests, and loses their responses.
             for node in &turns {
-                let one_way = FaultVariant::Partition(PartitionShape::OneWay);
-                self.episode(Step(one_way, *node, NO_RESPONSE_MS), None);
+                self.episode(Step(LOSE_RESPONSES, *node, NO_RESPONSE_MS), None);
+            }
+            if matches!(self.part.scope, Some(Scope::Links(..) | Scope::Clients(_))) {
+                self.episode(Step(CUT_OFF, None, TAKEOVER_MS), None);
             }
         }
+        self.cover_groups();
         // A quick restart precedes any failover. That of the whole cluster uses the type that loses most.
         self.stops[1] = 0;
         for set in [NodeSet::Primaries, NodeSet::All] {
@@ -199,17 +215,17 @@ impl Builder<'_> {
                 self.episode(Step(variant, None, SHORT_MS), None);
             }
         }
-        while let Some(variant) = self.background.pop_back() {
+        while let Some(variant) = self.part.background.pop_back() {
             self.episode(Step(variant, None, TAKEOVER_MS), None);
         }
         // Each type needs an effect.
-        for kind in &self.sequence.kinds {
+        for kind in &self.part.sequence.kinds.clone() {
             let all = &self.faults[first..];
             let of_kind = all.iter().filter(|it| it.variant.kind() == *kind);
             let wider: Option<Vec<_>> = of_kind.map(|it| wider_variant(it, all)).collect();
             if let Some(variant) = wider.and_then(|mut all| all.pop())
                 && self.has_all_variants(*kind)
-                && kind.variants(self.sequence.count).contains(&variant)
+                && kind.variants(self.part.sequence.count).contains(&variant)
             {
                 self.episode(Step(variant, None, TAKEOVER_MS), None);
             }
@@ -271,13 +287,13 @@ impl Builder<'_> {
 
     /// Several episodes of each type, in random order and with any variant.
     fn random_episodes(&mut self) {
-        let mut kinds = Vec::from_iter(self.bags.keys().copied());
+        let mut kinds = Vec::from_iter(self.part.bags.keys().copied());
         kinds = kinds.repeat(12_usize.div_ceil(kinds.len()));
         rng::shuffle(&mut kinds, &mut self.rng);
         for kind in kinds {
             let variant = self.draw(kind);
-            if degrades(kind) && self.background.is_empty() {
-                self.background.push_back(variant);
+            if degrades(kind) && self.part.background.is_empty() {
+                self.part.background.push_back(variant);
                 continue;
             }
             let ms = self.intervals.length(u64::MAX, &mut self.rng);
@@ -288,7 +304,7 @@ impl Builder<'_> {
     }
 
     fn has_all_variants(&self, kind: FaultKind) -> bool {
-        self.bags.contains_key(&kind) && self.sequence.variants.iter().all(|it| it.kind() != kind)
+        self.part.bags.contains_key(&kind) && self.part.sequence.variants.iter().all(|it| it.kind() != kind)
     }
 
     /// How many faults of a type a pass needs.
@@ -298,7 +314,7 @@ impl Builder<'_> {
             count,
             actions,
             ..
-        } = self.sequence;
+        } = &self.part.sequence;
         match kind {
             FaultKind::Upgrade if variants.contains(&FaultVariant::Upgrade(UpgradeVariant::RoundTrip)) => {
                 2 * count
@@ -310,7 +326,7 @@ impl Builder<'_> {
     }
 
     fn draw(&mut self, kind: FaultKind) -> FaultVariant {
-        let bag = self.bags.get_mut(&kind).expect("each type has a bag");
+        let bag = self.part.bags.get_mut(&kind).expect("each type has a bag");
         bag.draw(&mut self.rng)
     }
 
@@ -323,9 +339,13 @@ impl Builder<'_> {
             STOP_LEADER.to_vec()
         };
         kinds.retain(|kind| self.has_all_variants(*kind) && (may_pause || *kind != FaultKind::Pause));
+        let set = match self.part.scope {
+            Some(_) if set == NodeSet::Primaries && !self.part.sequence.has_leader => NodeSet::One,
+            _ => set,
+        };
         let kind = kinds[self.stops[usize::from(is_all)].checked_rem(kinds.len())?];
         self.stops[usize::from(is_all)] += 1;
-        let variants = kind.variants(self.sequence.count).into_iter();
+        let variants = kind.variants(self.part.sequence.count).into_iter();
         let mut variants = variants.filter(|variant| variant.stops() == Some(set));
         Some(Step(variants.next()?, None, range_ms))
     }
@@ -335,7 +355,7 @@ impl Builder<'_> {
         let (added, is_other) = (self.faults.len(), |it: &mut FaultVariant| {
             it.kind() != first.0.kind()
         });
-        let background = self.background.pop_front_if(is_other);
+        let background = self.part.background.pop_front_if(is_other);
         let start_ms = self.now_ms + background.map_or(0, |_| self.between(LEAD_MS));
         let healed_ms = self.push(first, start_ms);
         if let Some(variant) = background {
@@ -365,26 +385,31 @@ impl Builder<'_> {
     /// Adds a fault, and returns its end.
     fn push(&mut self, Step(variant, node, range_ms): Step, start_ms: u64) -> u64 {
         let stop_ms = start_ms + self.between(range_ms);
+        let variant = self.part.scope.map_or(variant, |scope| variant.within(scope));
         let mut fault = ScheduledFault {
             alone: variant.leaves_alone(),
             nodes: Vec::from_iter(node),
             ..ScheduledFault::new(variant, start_ms, stop_ms, self.rng.next_u64())
         };
         let is_first_of_kind = || {
-            self.faults
+            let (kind, scope) = (variant.kind(), variant.scope());
+            let mut earlier = self
+                .faults
                 .iter()
-                .all(|other| other.variant.kind() != variant.kind())
+                .map(|it| (it.variant.kind(), it.variant.scope()));
+            scope == self.part.scope && earlier.all(|other| other != (kind, scope))
         };
         let least_ms = match variant.kind() {
-            FaultKind::Partition if is_first_of_kind() => self.sequence.partition_ms,
+            FaultKind::Partition if is_first_of_kind() => self.part.sequence.partition_ms,
             FaultKind::Pause if variant.stops() != Some(NodeSet::All) && is_first_of_kind() => {
-                self.sequence.pause_ms
+                self.part.sequence.pause_ms
             }
             _ => 0,
         };
         // A run that removes the leader must see a failover.
-        let needs_failover =
-            fault.removes_leader() && !self.faults.iter().any(ScheduledFault::removes_leader);
+        let is_of_same_leader =
+            |it: &ScheduledFault| it.removes_own_leader() && it.variant.scope() == variant.scope();
+        let needs_failover = fault.removes_own_leader() && !self.faults.iter().any(is_of_same_leader);
         let least_ms = least_ms.max(if needs_failover { TAKEOVER_MS.0 } else { 0 });
         fault.stop_ms = stop_ms.max(start_ms + least_ms);
         self.faults.push(fault);

@@ -5,6 +5,7 @@ use std::num::NonZeroUsize;
 
 use serde::{Deserialize, Serialize};
 
+use crate::groups::NodeGroup;
 use crate::node::Node;
 
 /// The default and the maximum wait for an event.
@@ -220,6 +221,16 @@ impl Selector {
     }
 }
 
+/// The first group that a selector names, and the selector with `any` in its place. Other words take precedence.
+pub(crate) fn split_group<'a>(text: &str, groups: &'a [NodeGroup]) -> Option<(&'a NodeGroup, String)> {
+    let mut words = Vec::from_iter(text.split_whitespace());
+    let is_taken = |word: &str| Selector::parse(Some(word), &|name| name.parse().ok()).is_some();
+    let group = |word: &str| groups.iter().find(|it| it.name == word && !is_taken(word));
+    let (index, group) = (0..words.len()).find_map(|index| Some((index, group(words[index])?)))?;
+    words[index] = "any";
+    Some((group, words.join(" ")))
+}
+
 /// The event that a schedule waits for. docs/reference/triggers.md describes each key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
@@ -316,6 +327,47 @@ impl Trigger {
         self.on.as_deref().map(|on| on.strip_prefix(EACH).unwrap_or(on))
     }
 
+    /// The same trigger with `any` for the names of these groups, so that it can be [checked](Self::check).
+    #[must_use]
+    pub fn without_groups(&self, groups: &[NodeGroup]) -> Self {
+        let mut trigger = self.clone();
+        for text in [&mut trigger.on, &mut trigger.peer, &mut trigger.target]
+            .into_iter()
+            .flatten()
+        {
+            if let Some((_, rest)) = split_group(text, groups) {
+                *text = rest;
+            }
+        }
+        trigger
+    }
+
+    /// Checks that it needs only the leaders of groups that report one. A selector refers to the group that it names, or else
+    /// to the first. For a `target`, the group of the fault's `scope` precedes the first.
+    ///
+    /// # Errors
+    /// A group without a leader.
+    pub fn check_leaders<'a>(
+        &self,
+        groups: &'a [NodeGroup],
+        scope: Option<&'a NodeGroup>,
+    ) -> Result<(), &'a NodeGroup> {
+        for (text, default, needs_roles) in [
+            (&self.on, groups.first(), self.event == EventKind::Role),
+            (&self.peer, groups.first(), false),
+            (&self.target, scope.or(groups.first()), false),
+        ] {
+            let text = text.as_deref().unwrap_or_default();
+            let group = split_group(text, groups).map(|(group, _)| group).or(default);
+            if let Some(group) = group.filter(|it| !it.has_leader)
+                && (needs_roles || text.split_whitespace().any(|word| word == "leader"))
+            {
+                return Err(group);
+            }
+        }
+        Ok(())
+    }
+
     /// Whether it can fire only in a system with a leader.
     #[must_use]
     pub fn needs_leader(&self) -> bool {
@@ -363,7 +415,7 @@ impl Trigger {
             let node = |name: &str| Node::named(name, first).ok().filter(|node| node.index() < count);
             let selectors = Selector::parse(Some(text), &node).ok_or_else(|| {
                 let words = Selector::WORDS.map(|(word, _)| word).join(", ");
-                format!("`{text}` selects no node; write {words}, previous:N or others:N with N from 1, or the name of one of the {count} nodes")
+                format!("`{text}` selects no node; write {words}, previous:N or others:N with N from 1, a group, or the name of one of the {count} nodes")
             })?;
             require(
                 has_event

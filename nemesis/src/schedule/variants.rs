@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::control::{ActionName, HoldVariant, UpgradeVariant, action_name};
 use super::links::{DelayVariant, LinksVariant};
-use super::{CustomFault, FaultKind, corruption};
+use super::{CustomFault, FaultKind, Scope, corruption};
 use crate::compat::AddedVariant;
 use crate::facility::Facility;
 use crate::grudge::{CutShape, PartitionShape};
@@ -105,22 +105,26 @@ impl TryFrom<Named> for FaultVariant {
 
 impl FaultVariant {
     /// The variant of this name. Only the system knows its actions, so any name is accepted for one. A variant that
-    /// [corrupts a minority](Self::corrupts_minority) can be followed by `:` and a file pattern.
+    /// [corrupts a minority](Self::corrupts_minority) can be followed by `:` and a file pattern, and others by `@` and a
+    /// [scope](Self::scope). `leader` is short for `primaries` and `isolated-leader`.
     #[must_use]
     pub fn named(kind: FaultKind, name: &str) -> Option<Self> {
+        if let Some((name, scope)) = name.split_once('@').filter(|(name, _)| !name.contains(':')) {
+            return Some(Self::named(kind, name)?.within(scope.parse().ok()?));
+        }
         let listed = || Self::all(kind).into_iter().find(|known| known.name() == name);
         match kind {
             FaultKind::Action => Some(Self::Action(action_name(name))),
             FaultKind::CorruptFile => corruption::named(name).or_else(listed),
             FaultKind::Clock if name == Self::leader_stalls().name() => Some(Self::leader_stalls()),
-            _ => listed(),
+            _ => listed().or_else(|| kind.of_leader().filter(|_| name == "leader")),
         }
     }
 
     /// The host features that it needs in addition to a sandbox.
     #[must_use]
     pub fn needs(self) -> &'static [Facility] {
-        match self {
+        match self.base() {
             Self::Custom(fault, _) => fault.needs,
             _ => self.kind().needs(),
         }
@@ -129,7 +133,7 @@ impl FaultVariant {
     /// Whether it chooses one node at random. After a trigger, that is the node of the event.
     #[must_use]
     pub fn targets_one(self) -> bool {
-        match self {
+        match self.base() {
             Self::Partition(shape) => shape == PartitionShape::One,
             Self::Hold(variant) => !variant.aims_at_leader(),
             Self::Drift(_) | Self::Clock(_) | Self::CorruptFile(_) => !self.aims_at_leader(),
@@ -221,13 +225,13 @@ impl FaultVariant {
     /// Whether it is a power failure that uses the [strict disk model](crate::disk::Model::Strict) for every system.
     #[must_use]
     pub fn is_strict(self) -> bool {
-        matches!(self, Self::StrictPower(_) | Self::StrictTornWrite(_))
+        matches!(self.base(), Self::StrictPower(_) | Self::StrictTornWrite(_))
     }
 
     /// Whether a schedule can name its targets.
     #[must_use]
     pub fn takes_names(self) -> Naming {
-        match self {
+        match self.base() {
             _ if self.node_set() == Some(NodeSet::Named) => Naming::Must,
             Self::Partition(shape) if !shape.takes_names() => Naming::MustNot,
             Self::Loss(LossVariant::All10Percent | LossVariant::All30Percent) => Naming::MustNot,
@@ -244,7 +248,8 @@ impl FaultVariant {
     /// Whether its targets depend on the state of the cluster at injection, and not only on the schedule.
     #[must_use]
     pub fn chooses_when_it_strikes(self) -> bool {
-        match self {
+        match self.base() {
+            Self::Partition(_) if matches!(self.scope(), Some(Scope::Clients(_))) => true,
             Self::Partition(shape) => shape == PartitionShape::IsolatedLeader,
             Self::Loss(variant) => variant == LossVariant::Leader30Percent,
             Self::Cut(_) => false,
@@ -257,7 +262,7 @@ impl FaultVariant {
 
     /// The set that selects its targets, for the types that have one.
     fn node_set(self) -> Option<NodeSet> {
-        match self {
+        match self.base() {
             _ if self.corrupts_minority() => None,
             Self::Kill(set) | Self::Pause(set) | Self::Terminate(set) | Self::CrashLoop(set) => Some(set),
             Self::SlowCpu(set) | Self::Memory(set) | Self::Power(set) | Self::TornWrite(set) => Some(set),
@@ -270,6 +275,7 @@ impl FaultVariant {
     /// The same fault with other targets, if it has a [set](Self::node_set) of them.
     pub(super) fn with_set(self, set: NodeSet) -> Self {
         match self {
+            _ if self.added().is_some() => self,
             Self::Kill(_) => Self::Kill(set),
             Self::Pause(_) => Self::Pause(set),
             Self::Terminate(_) => Self::Terminate(set),
@@ -291,7 +297,7 @@ impl FaultVariant {
     /// The nodes whose processes it pauses or terminates, for all or part of its duration.
     #[must_use]
     pub fn stops(self) -> Option<NodeSet> {
-        match self {
+        match self.base() {
             _ if self.corrupts_minority() => Some(NodeSet::One),
             Self::SlowCpu(_) | Self::SlowDisk(_) => None,
             Self::Custom(fault, _) if !fault.stops_nodes => None,
@@ -303,11 +309,12 @@ impl FaultVariant {
     /// Whether those processes are paused or down for its whole duration.
     #[must_use]
     pub fn stops_all_the_while(self) -> bool {
-        matches!(
-            self,
-            Self::Kill(_) | Self::Pause(_) | Self::Terminate(_) | Self::Power(_) | Self::TornWrite(_)
-        ) || self.is_strict()
-            || matches!(self, Self::Custom(fault, _) if fault.stops_nodes)
+        match self.base() {
+            _ if matches!(self.scope(), Some(Scope::Process(..))) => false,
+            Self::Kill(_) | Self::Pause(_) | Self::Terminate(_) | Self::Power(_) | Self::TornWrite(_) => true,
+            Self::Custom(fault, _) => fault.stops_nodes,
+            _ => self.is_strict(),
+        }
     }
 
     /// Every variant of a type, for any cluster size, including those that only a schedule file can request.
@@ -320,13 +327,14 @@ impl FaultVariant {
             .filter(|variant| variant.node_set() == Some(NodeSet::One));
         let named: Vec<Self> = of_one.map(|variant| variant.with_set(NodeSet::Named)).collect();
         variants.extend(named);
+        variants.extend(Self::wipes().into_iter().filter(|it| it.kind() == kind));
         variants
     }
 
     /// Whether, in a generated schedule, other faults avoid the nodes that it isolates. This applies to shapes that
     /// leave the other nodes connected.
     pub(super) fn leaves_alone(self) -> bool {
-        matches!(self, Self::Partition(shape) if shape.takes_names() && shape != PartitionShape::OneWay)
+        matches!(self.base(), Self::Partition(shape) if shape.takes_names() && shape != PartitionShape::OneWay)
     }
 
     /// Whether it is injected only on explicit request, because a correct system need not tolerate it.
@@ -337,12 +345,13 @@ impl FaultVariant {
             Self::Traitor(TraitorVariant::Third) | Self::Upgrade(UpgradeVariant::RoundTrip)
         ) || self.is_strict()
             || self.corrupts_minority()
+            || self.erases_data()
     }
 
     /// Whether it targets the leader. Such variants are scheduled early, because most bugs need them.
     #[must_use]
     pub fn aims_at_leader(self) -> bool {
-        match self {
+        match self.base() {
             Self::Partition(shape) => shape == PartitionShape::IsolatedLeader,
             Self::Cut(_) => false,
             Self::Loss(variant) => variant == LossVariant::Leader30Percent,

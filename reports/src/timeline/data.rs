@@ -11,6 +11,7 @@ use super::selection::Selection;
 use crate::faults::{self, RoleSpan};
 use crate::format::shorten;
 use crate::report::{ReadStaleness, RunData, Span};
+use crate::results::RunResults;
 
 /// What the texts of all ops take together, in characters, about; and one of them, at most and at least.
 const TEXT_CHARS: usize = 3_000_000;
@@ -57,6 +58,9 @@ struct FaultBand {
 struct Group {
     /// Empty for ops that do not say whom they asked.
     node: String,
+    /// The name of its group in the system file, if it is the first node of one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    heading: Option<String>,
     /// The roles that the node was seen in: start, end, role, term.
     spans: Vec<(u64, u64, String, u64)>,
     /// The first of its lanes.
@@ -132,7 +136,7 @@ pub(crate) fn build(report: &RunData<'_>, selection: &Selection) -> TimelineData
         columns: columns(report, selection, span, &keys, &lanes),
         keys: keys.iter().map(u64::to_string).collect(),
         clients: lanes.clients(),
-        groups: groups(nodes, roles, &lanes, span),
+        groups: groups(report.results, nodes, roles, &lanes, span),
         faults: fault_bands(report, span),
         culprits,
         members,
@@ -260,7 +264,13 @@ fn fault_bands(report: &RunData<'_>, span: Span) -> Vec<FaultBand> {
 }
 
 /// The nodes with their roles and lanes, and at last the lanes of ops that do not say whom they asked.
-fn groups(nodes: Vec<String>, roles: Vec<(String, Vec<RoleSpan>)>, lanes: &Lanes, span: Span) -> Vec<Group> {
+fn groups(
+    results: &RunResults,
+    nodes: Vec<String>,
+    roles: Vec<(String, Vec<RoleSpan>)>,
+    lanes: &Lanes,
+    span: Span,
+) -> Vec<Group> {
     let packed = |role: RoleSpan| {
         (
             span.micros(role.start_ns),
@@ -281,6 +291,8 @@ fn groups(nodes: Vec<String>, roles: Vec<(String, Vec<RoleSpan>)>, lanes: &Lanes
         .map(|(at, (node, spans))| {
             let (first, lanes) = lanes.below(at);
             Group {
+                heading: (results.group_of(&node))
+                    .and_then(|it| (it.nodes[0] == node).then(|| it.name.clone())),
                 node,
                 spans,
                 first,

@@ -221,6 +221,7 @@ mod tests {
             mutant: None,
             nodes: Vec::new(),
             observers: 0,
+            groups: Vec::new(),
             spares: 0,
             first_ok_ms: None,
             teardown_ms: None,

@@ -78,7 +78,7 @@ fn recorded(text: &str) -> String {
 /// Adds the code of a cluster. Its size, seed and directories are fixed, so that only the options of the system matter.
 fn add_system(code: &mut Code, test: &Test) -> Result<()> {
     let (system, options) = (test.system()?, Vec::from_iter(test.options.clone()));
-    let prefix = system.spec().and_then(fetch::packages::prefix);
+    let prefix = system.spec().and_then(SystemSpec::package_directory);
     let default = system.spec().and_then(SystemSpec::with_default_release);
     let default = default.as_ref().map(catalog::of_spec).transpose()?;
     let releases = [system].into_iter().chain(default);

@@ -49,21 +49,44 @@ impl View {
         within: Duration,
         target: &mut Option<Target>,
     ) -> Vec<String> {
-        let began = Instant::now();
+        let (began, mut targets) = (Instant::now(), vec![None; self.groups.len()]);
         loop {
-            let apart = {
-                let nodes = self.nodes();
-                let members = &nodes[..members.min(nodes.len())];
-                match self.has_leader {
-                    true => apart(members, began, target),
-                    false => silent(members, began),
-                }
-            };
-            if apart.is_empty() || began.elapsed() >= within {
-                return apart;
+            let mut problems = self.problems(members, began, target);
+            for (group, target) in self.groups.iter().zip(&mut targets) {
+                let own = group.view.problems(usize::MAX, began, target).into_iter();
+                problems.extend(own.map(|problem| format!("in {}, {problem}", group.name)));
+            }
+            if problems.is_empty() || began.elapsed() >= within {
+                return problems;
             }
             time::sleep(POLL).await;
         }
+    }
+
+    fn problems(&self, members: usize, began: Instant, target: &mut Option<Target>) -> Vec<String> {
+        let nodes = self.nodes();
+        let members = &nodes[..members.min(nodes.len())];
+        match self.has_leader {
+            true => apart(members, began, target),
+            false => silent(members, began),
+        }
+    }
+
+    /// Whether the nodes after the `first` ones are ready, and each group that has a leader follows a single one.
+    pub(crate) fn are_groups_settled(&self, first: usize) -> bool {
+        let has_role = |view: &NodeView| {
+            view.said
+                .is_some_and(|(status, _)| status.role != Role::Candidate)
+        };
+        let is_settled = |view: &View| {
+            (!view.has_leader || view.primaries().len() == 1) && view.nodes().iter().all(has_role)
+        };
+        let is_ready = self
+            .nodes()
+            .iter()
+            .skip(first)
+            .all(|view| view.is_optional || has_role(view));
+        is_ready && self.groups.iter().all(|group| is_settled(&group.view))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Kills what a process has left behind before its restart policy starts it again, as Docker and systemd do.
+//! Signals one process of a node with its descendants: for a fault, or before its restart policy starts it again.
 //!
 //! The node's other processes and commands must survive. A daemon loses its parent, its process group and often its
 //! environment, and cgroups need root. Descendants are therefore tagged with a value of `RLIMIT_LOCKS`, which they
@@ -33,6 +33,23 @@ pub(super) fn tag(command: &mut Command, index: usize) {
 
 /// Sends SIGKILL to the tagged processes. Returns whether any was still running.
 pub(super) fn kill(index: usize) -> bool {
+    !signal(index, libc::SIGKILL).is_empty()
+}
+
+/// Sends SIGSTOP to the tagged processes. Returns whether there are any, and all had already stopped.
+pub(super) fn stop(index: usize) -> bool {
+    let statuses = signal(index, libc::SIGSTOP);
+    let is_stopped = |status: &String| status.contains("State:\tT") || status.contains("State:\tt");
+    !statuses.is_empty() && statuses.iter().all(is_stopped)
+}
+
+/// Sends SIGCONT to the tagged processes.
+pub(super) fn resume(index: usize) {
+    signal(index, libc::SIGCONT);
+}
+
+/// Signals the tagged processes, and returns the earlier `/proc/PID/status` of those that had not exited.
+fn signal(index: usize, number: libc::c_int) -> Vec<String> {
     let tag = tag_of(index).to_string();
     let is_tagged = |dir: &Path| {
         let limits = fs::read_to_string(dir.join("limits")).unwrap_or_default();
@@ -41,21 +58,21 @@ pub(super) fn kill(index: usize) -> bool {
             .find_map(|line| line.strip_prefix("Max file locks"));
         limit.and_then(|it| it.split_whitespace().next()) == Some(tag.as_str())
     };
-    let mut is_running = false;
+    let mut statuses = Vec::new();
     for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
         let dir = entry.path();
         if !is_tagged(&dir) {
             continue;
         }
         let Ok(process) = File::open(&dir) else { continue };
-        let is_zombie = fs::read_to_string(dir.join("status")).is_ok_and(|it| it.contains("State:\tZ"));
+        let status = fs::read_to_string(dir.join("status")).unwrap_or_default();
         // The process IDs in a container's `/proc` are not those of the supervisor, so the directory is signalled.
         let (fd, info) = (process.as_raw_fd(), std::ptr::null::<libc::siginfo_t>());
         // SAFETY: the descriptor is open, and the call accepts a null pointer.
-        let result = unsafe { libc::syscall(libc::SYS_pidfd_send_signal, fd, libc::SIGKILL, info, 0) };
-        is_running |= result == 0 && !is_zombie;
+        let result = unsafe { libc::syscall(libc::SYS_pidfd_send_signal, fd, number, info, 0) };
+        statuses.extend((result == 0 && !status.contains("State:\tZ")).then_some(status));
     }
-    is_running
+    statuses
 }
 
 #[cfg(test)]

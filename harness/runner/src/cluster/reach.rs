@@ -18,6 +18,8 @@ pub(crate) struct Reach {
     pub(crate) exits_ns: Vec<(Node, u64)>,
     /// The nodes that no client used.
     pub(crate) without_clients: Vec<Node>,
+    /// The pairs of groups that exchanged packets, if those were counted.
+    pub(crate) links: Vec<(String, String)>,
     /// The files that nodes wrote outside their disks: the node, the path on it, and that in the sandbox.
     pub(crate) off_disk: Vec<(Node, PathBuf, PathBuf)>,
 }
@@ -38,6 +40,9 @@ impl Reach {
         }
         Ok(Self {
             off_disk,
+            links: network
+                .linked_groups()
+                .map_err(|error| host("counting the packets of the nodes", &error))?,
             exits_ns: network.nodes().iter().filter_map(exit).collect(),
             without_clients: without_clients
                 .map_err(|error| host("counting the packets of clients", &error))?,

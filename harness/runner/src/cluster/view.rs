@@ -10,11 +10,12 @@ use splitbrain_drivers::{Driver, NodeStatus, StatusError};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{NodeState, Nodes as _};
 use splitbrain_reports::results::NemesisEvent;
-use splitbrain_systems::{NodeAddrs, System};
+use splitbrain_systems::NodeAddrs;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time;
 
+use super::group_view::GroupView;
 use super::nodes::{Cluster, node_of};
 use super::replicas::{Comparison, Digests};
 use super::status_timeout::StatusTimeout;
@@ -52,6 +53,8 @@ pub(crate) struct View {
     pub(crate) closely: AtomicBool,
     pub(crate) hurry: Notify,
     digests: Mutex<Digests>,
+    /// The groups with drivers of their own. In this view, their nodes have no role.
+    pub(crate) groups: Vec<GroupView>,
 }
 
 /// What is known of one node.
@@ -138,6 +141,10 @@ impl View {
     /// A view of nodes of which nothing is known yet.
     #[must_use]
     pub(crate) fn new(names: &[String], has_leader: bool) -> Arc<Self> {
+        Self::with_groups(names, has_leader, Vec::new())
+    }
+
+    pub(crate) fn with_groups(names: &[String], has_leader: bool, groups: Vec<GroupView>) -> Arc<Self> {
         let fresh = |name: &String| NodeView {
             name: name.clone(),
             standing: Standing::Unknown,
@@ -165,6 +172,7 @@ impl View {
             closely: AtomicBool::new(false),
             hurry: Notify::new(),
             digests: Mutex::default(),
+            groups,
         })
     }
 
@@ -240,12 +248,13 @@ impl View {
             .collect()
     }
 
-    /// Whether no node leads; in a system without a leader, whether none answers.
+    /// Whether no node of some group leads; in a group without a leader, whether none responds.
     pub(crate) fn is_lost(&self) -> bool {
-        match self.has_leader {
+        let is_lost = match self.has_leader {
             true => self.primaries().is_empty(),
             false => self.is_silent(),
-        }
+        };
+        is_lost || self.groups.iter().any(|group| group.view.is_lost())
     }
 
     /// Whether a node has responded to no status request for this long.
@@ -314,7 +323,11 @@ impl View {
     /// The same of all nodes, at the end of a run.
     pub(crate) fn take_all_still(&self) -> Vec<NemesisEvent> {
         let count = self.nodes().len();
-        (0..count).filter_map(|index| self.take_still(index)).collect()
+        let of_groups = self.groups.iter().flat_map(|group| group.view.take_all_still());
+        (0..count)
+            .filter_map(|index| self.take_still(index))
+            .chain(of_groups)
+            .collect()
     }
 
     /// For how long no node has changed its role or term.
@@ -398,45 +411,52 @@ impl View {
     }
 }
 
+/// A node whose state is tracked.
+pub(crate) struct Watched {
+    pub(crate) at: NodeAddrs,
+    /// The driver that requests its status, if any.
+    pub(crate) driver: Option<&'static dyn Driver>,
+    /// The view that has it, and its position there.
+    pub(crate) view: Arc<View>,
+    pub(crate) index: usize,
+    /// Where its changes are recorded, unless the view of its group does that.
+    pub(crate) log: Option<Arc<NemesisLog>>,
+}
+
 /// Watches one node until the task is dropped.
-pub(crate) async fn watch(
-    cluster: Arc<Cluster>,
-    system: &'static dyn System,
-    at: NodeAddrs,
-    view: Arc<View>,
-    log: Arc<NemesisLog>,
-    clock: Clock,
-) {
-    let index = node_of(&at).index();
+pub(crate) async fn watch(cluster: Arc<Cluster>, node: Watched, clock: Clock) {
+    let Watched { at, view, index, .. } = &node;
+    let index = *index;
     loop {
         let asked_ns = clock.now_ns();
         let (found, status) = match view.is_outside(index) {
             true => (Some((Standing::Down, None)), None),
-            false => look(Arc::clone(&cluster), &view, at).await,
+            false => look(Arc::clone(&cluster), &node).await,
         };
         view.note(index, status);
         // The role of a node that runs but does not respond is unknown.
         let (standing, term) = found.unwrap_or((Standing::Unknown, None));
         let before = view.nodes()[index].last_known;
 
-        match view.update(index, standing, term) {
-            None => view.nodes()[index].still_ns = Some(asked_ns),
-            Some((node, standing, term)) => {
+        match (view.update(index, standing, term), &node.log) {
+            (_, None) => {}
+            (None, _) => view.nodes()[index].still_ns = Some(asked_ns),
+            (Some((name, standing, term)), Some(log)) => {
                 if let Standing::Role(role) = standing
                     && before != (standing, term)
                 {
-                    cluster.network().events().role(node_of(&at), role.name());
+                    cluster.network().events().role(node_of(at), role.name());
                 }
                 if let Some(still) = view.take_still(index) {
                     log.write(&still);
                 }
                 let told = match standing {
-                    Standing::Role(_) if !system.properties().has_leader => Standing::Unknown,
+                    Standing::Role(_) if !view.has_leader || node.driver.is_none() => Standing::Unknown,
                     told => told,
                 };
                 log.write(&NemesisEvent::Node {
                     time: clock.now_ns(),
-                    node,
+                    node: name,
                     role: told.name().to_owned(),
                     term,
                 });
@@ -463,21 +483,21 @@ pub(crate) async fn ask(
 }
 
 /// The state of a node, which is `None` if it runs but reported no status, and that status. A removed node is not asked.
-async fn look(cluster: Arc<Cluster>, view: &View, at: NodeAddrs) -> (Option<Found>, Option<NodeStatus>) {
-    let has_clients = cluster.with_clients().contains(&at);
-    let (driver, is_removed) = (cluster.driver(), view.nodes()[node_of(&at).index()].is_removed);
-    let poll = async {
-        let began = Instant::now();
-        let status = ask(driver, view.has_leader, at, view.status_timeout(&at)).await;
-        let timeout = &mut view.nodes()[node_of(&at).index()].status_timeout;
-        timeout.record(began.elapsed(), status.is_ok());
+async fn look(cluster: Arc<Cluster>, node: &Watched) -> (Option<Found>, Option<NodeStatus>) {
+    let (at, view, index) = (node.at, &node.view, node.index);
+    let is_removed = view.nodes()[index].is_removed;
+    let poll = async |driver| {
+        let (began, limit) = (Instant::now(), view.nodes()[index].status_timeout.limit());
+        let status = ask(driver, view.has_leader, at, limit).await;
+        view.nodes()[index]
+            .status_timeout
+            .record(began.elapsed(), status.is_ok());
         status
     };
-    if has_clients
-        && !is_removed
-        && let Ok(status) = poll.await
+    if let Some(driver) = node.driver.filter(|_| !is_removed)
+        && let Ok(status) = poll(driver).await
     {
-        if status.role == Role::Leader && cluster.driver().routes_requests() {
+        if status.role == Role::Leader && driver.routes_requests() && cluster.with_clients().contains(&at) {
             cluster.network().record_clients_at(node_of(&at));
         }
         let standing = match status.in_doubt_ms {
@@ -489,8 +509,10 @@ async fn look(cluster: Arc<Cluster>, view: &View, at: NodeAddrs) -> (Option<Foun
     // A fault may hold the processes for some time, in which the clients must go on.
     let state = spawn_blocking(move || cluster.processes().state(node_of(&at)));
     let found = match state.await {
-        // No driver talks to the node of a group, and it never lags.
-        Ok(Ok(NodeState::Running { .. })) if !has_clients && supervisor::pending(at.id).is_none() => {
+        // A node without a driver never lags.
+        Ok(Ok(NodeState::Running { .. }))
+            if node.driver.is_none() && supervisor::pending(at.id).is_none() =>
+        {
             let status = NodeStatus::new(Role::Observer, 0).at(u64::MAX);
             return (Some((Standing::Role(Role::Observer), None)), Some(status));
         }

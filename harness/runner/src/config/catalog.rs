@@ -7,7 +7,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::VersionScope;
 use splitbrain_drivers::Driver;
 use splitbrain_drivers::settings::SettingError;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Scope};
 use splitbrain_systems::compose::is_compose_file;
 use splitbrain_systems::{
     Install, MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemSpec, catalog_spec, released,
@@ -200,6 +200,9 @@ pub(crate) fn driver(file: &SystemSpec) -> Result<&'static dyn Driver> {
 /// As [`fetch::provide`].
 pub fn provide(system: &dyn System, program: Option<&Path>) -> Result<()> {
     fetch::provide_with(system, program)?;
+    for included in system.spec().map_or_else(Vec::new, SystemSpec::included) {
+        provide(of_spec(included)?, None)?;
+    }
     match system.spec().and_then(SystemSpec::with_default_release) {
         Some(release) if program.is_none() && system.properties().program.missing(None).is_some() => {
             fetch::provide(of_spec(&release)?)
@@ -222,7 +225,7 @@ pub(crate) fn of_spec(file: &SystemSpec) -> Result<&'static dyn System> {
             .map_err(|error| invalid(file, &["read-mode", &index.to_string(), "name"], &error))?;
     }
     let packages = file.install.as_ref().map(Install::packages).transpose();
-    let system = packages.and_then(|_| file.register(driver, fetch::packages::prefix(file).as_deref()));
+    let system = packages.and_then(|_| file.register(driver, file.package_directory().as_deref()));
     system.map_err(|error| Failure::Usage(file.explain(&error)))
 }
 
@@ -398,6 +401,28 @@ pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static W
     )))
 }
 
+/// The variants that a name with a scope selects; `None` if it has no scope. The file pattern of a variant may contain `@`.
+fn scoped_faults(text: &str) -> Result<Option<Vec<FaultVariant>>> {
+    let Some((name, scope)) = text
+        .split_once('@')
+        .filter(|(name, _)| name.matches(':').count() < 2)
+    else {
+        return Ok(None);
+    };
+    let scope: Scope = scope.parse().map_err(Failure::Usage)?;
+    let chosen = faults(&[name.to_owned()])?;
+    let variants = match (chosen.kinds.first(), chosen.variants.is_empty()) {
+        (None, _) => {
+            return Err(Failure::Usage(format!(
+                "`{text}` selects no fault; omit the scope"
+            )));
+        }
+        (Some(kind), true) => kind.default_variants(),
+        (_, false) => Vec::from_iter(chosen.variants),
+    };
+    Ok(Some(variants.into_iter().map(|it| it.within(scope)).collect()))
+}
+
 /// Faults that were asked for by name.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ChosenFaults {
@@ -407,7 +432,8 @@ pub struct ChosenFaults {
     pub variants: BTreeSet<FaultVariant>,
 }
 
-/// The faults of these names: a kind, as `partition`, or one variant of it, as `partition:halves`. `none` alone is no fault.
+/// The faults of these names: a kind, as `partition`, or one variant of it, as `partition:halves`. Either may end with a scope, as in
+/// `partition@app/db`. `none` alone is no fault.
 ///
 /// # Errors
 /// [`Failure::Usage`] if there is no such fault, or `none` is given among others.
@@ -422,6 +448,10 @@ pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
     }
     let (mut whole, mut variants) = (BTreeSet::new(), BTreeSet::new());
     for text in wanted {
+        if let Some(scoped) = scoped_faults(text)? {
+            variants.extend(scoped);
+            continue;
+        }
         let (kind, variant) = match text.split_once(':') {
             Some((kind, variant)) => (kind, Some(variant)),
             None => (text, None),
@@ -446,9 +476,11 @@ pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
                  run `splitbrain compare --scenario stalled-clock`"
             )));
         }
-        let known = kind.variants(usize::MAX);
+        let mut known = kind.variants(usize::MAX);
+        known.extend(FaultVariant::wipes().into_iter().filter(|it| it.kind() == kind));
         let what = format!("variant of the fault {kind}");
-        variants.insert(*names::find(&what, variant, &known, |variant| variant.name())?);
+        let name = FaultVariant::named(kind, variant).map_or(variant, |it| it.name());
+        variants.insert(*names::find(&what, name, &known, |variant| variant.name())?);
     }
     if let Some(variant) = variants
         .iter()
@@ -459,7 +491,13 @@ pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
             variant.name()
         )));
     }
-    variants.retain(|variant| !whole.contains(&variant.kind()));
+    let is_additional = |variant: &FaultVariant| variant.scope().is_some() || variant.erases_data();
+    variants.retain(|variant| !whole.contains(&variant.kind()) || is_additional(variant));
+    for kind in &whole {
+        if variants.iter().any(|variant| variant.kind() == *kind) {
+            variants.extend(kind.default_variants());
+        }
+    }
     let is_chosen =
         |kind: &FaultKind| whole.contains(kind) || variants.iter().any(|variant| variant.kind() == *kind);
     Ok(ChosenFaults {

@@ -1,6 +1,6 @@
 //! A test in words, for commands and reports.
 
-use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::Request;
 
 use super::test_file::Test;
 use crate::units::Timing;
@@ -9,20 +9,20 @@ impl Test {
     /// The faults as `--nemesis` names them.
     #[must_use]
     pub fn fault_names(&self) -> Vec<String> {
-        let of = |kind: &FaultKind| {
-            let chosen = self
-                .fault_variants
-                .iter()
-                .filter(|variant| variant.kind() == *kind);
-            let names: Vec<String> = chosen
-                .map(|variant| format!("{kind}:{}", variant.name()))
-                .collect();
-            match names.is_empty() {
-                true => vec![kind.name().to_owned()],
-                false => names,
+        let requests = Request::split(&self.nemesis, &self.fault_variants);
+        let mut names = Vec::new();
+        for kind in &self.nemesis {
+            for request in requests.iter().filter(|it| it.kinds.contains(kind)) {
+                let scope = request
+                    .scope
+                    .map_or_else(String::new, |scope| format!("@{scope}"));
+                let named = request.variants.iter().filter(|it| it.kind() == *kind);
+                let named = Vec::from_iter(named.map(|it| format!("{kind}:{}{scope}", it.name())));
+                names.extend(named.is_empty().then(|| format!("{kind}{scope}")));
+                names.extend(named);
             }
-        };
-        self.nemesis.iter().flat_map(of).collect()
+        }
+        names
     }
 
     /// The types of fault, and the options that generated them.
@@ -63,6 +63,10 @@ impl Test {
                 .join(", "),
         };
         let nodes = match (self.layout().voters, self.observers) {
+            _ if !self.group_records(&[]).is_empty() => {
+                let groups = self.group_records(&[]).into_iter();
+                Vec::from_iter(groups.map(|it| format!("{} ({})", it.name, it.nodes.join(", ")))).join(", ")
+            }
             (voters, 0) => voters.to_string(),
             (voters, observers) => format!("{voters}, plus {observers} observers"),
         };

@@ -11,8 +11,8 @@ use splitbrain_systems::System;
 
 use super::actions::name_actions;
 use super::catalog::{self, ChosenFaults};
-use super::control::Control;
 use super::defaults::TIME_LIMIT_DEFAULT;
+use super::groups::{assign_variants, is_assigned};
 use super::node_names::NodeNames;
 use super::options::TestOptions;
 use super::schedule_file;
@@ -44,12 +44,10 @@ const FAILOVER_WAIT_MIN: Duration = Duration::from_secs(3);
 /// The fault types, and the schedule if it comes from a file. A generated one is added by [`complete`].
 pub(super) fn faults(
     options: &TestOptions,
-    control: Option<Control>,
     system: &dyn System,
-    seed: u64,
-    time_limit: Span,
-    (nodes, first_node): (u16, u16),
+    test: &Test,
 ) -> Result<(ChosenFaults, Schedule)> {
+    let (control, time_limit) = (test.control, test.time_limit);
     let says_how = options.fault_time.is_some()
         || options.fault_gap.is_some()
         || options.timing.is_some()
@@ -79,9 +77,9 @@ pub(super) fn faults(
                  --fault-* options",
             ));
         }
-        let names = NodeNames::of(system, nodes, &options.option);
+        let nodes = (test.nodes.len(), test.first_node());
         let schedule =
-            schedule_file::read_with_names(path, &names, (usize::from(nodes), first_node), time_limit, seed)?;
+            schedule_file::read_with_names(path, &NodeNames::of(test)?, nodes, time_limit, test.seed)?;
         let chosen = ChosenFaults {
             kinds: schedule.kinds(),
             ..ChosenFaults::default()
@@ -103,7 +101,7 @@ pub(super) fn complete(test: &mut Test, time_limit: Option<Span>) -> Result<()> 
     let scale = TimeScale::of(test)?;
     if test.schedule_file.is_some() || test.control.is_some() {
         let system = test.system()?;
-        check_triggers(&test.schedule, system)?;
+        check_triggers(test, system)?;
         return name_actions(&mut test.schedule, system);
     }
     let generated = generate(test, &scale, time_limit)?;
@@ -115,15 +113,25 @@ pub(super) fn complete(test: &mut Test, time_limit: Option<Span>) -> Result<()> 
 }
 
 /// Rejects triggers that can never fire in this system.
-fn check_triggers(schedule: &Schedule, system: &dyn System) -> Result<()> {
-    let (name, properties) = (system.name(), system.properties());
-    if let Some(trigger) = schedule
-        .triggers()
-        .find(|trigger| trigger.needs_leader() && !properties.has_leader)
-    {
-        return Err(contradiction(format!(
-            "the trigger ({trigger}) needs a leader, and {name} reports none; select nodes by name, or wait for another event"
-        )));
+fn check_triggers(test: &Test, system: &dyn System) -> Result<()> {
+    let (name, properties, schedule, groups) = (
+        system.name(),
+        system.properties(),
+        &test.schedule,
+        test.fault_groups()?,
+    );
+    for fault in &schedule.events {
+        for trigger in fault.triggers() {
+            let group = fault.variant.target_group(&groups);
+            trigger.check_leaders(&groups, group).map_err(|leaderless| {
+                let leading = groups.iter().filter(|it| it.has_leader);
+                let others = String::from_iter(leading.map(|it| format!(", or in the group {}", it.name)));
+                let owner = if groups.len() > 1 { &leaderless.name } else { name };
+                contradiction(format!(
+                    "the trigger ({trigger}) needs a leader, and {owner} reports none; select nodes by name{others}, or wait for another event"
+                ))
+            })?;
+        }
     }
     match properties
         .needs_real_disks
@@ -189,9 +197,14 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
     let mixture = Mixture {
         overlap: test.fault_overlap.map(usize::from),
         weights: (test.fault_weights.as_ref()).map_or_else(BTreeMap::new, |weights| weights.0.clone()),
-        variants: test.fault_variants.clone(),
+        variants: (test.fault_variants.iter().copied())
+            .filter(|it| !is_assigned(test, it.kind()))
+            .collect(),
     };
-    let (seed, nodes) = (mix_seed(test.seed, "nemesis"), targets(test.system()?, test));
+    // A sole node has links to its clients.
+    let has_links = |it: &FaultVariant| it.scope().is_some() && it.kind().strikes_the_network();
+    let nodes = targets(test.system()?, test).max(1 + usize::from(test.fault_variants.iter().any(has_links)));
+    let seed = mix_seed(test.seed, "nemesis");
     let within = |limit_ms: u64| {
         Schedule::generate_mixed(
             seed,
@@ -223,6 +236,7 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
     if test.timing == Timing::Targeted {
         schedule.target(seed, nodes);
     }
+    assign_variants(test, &mut schedule)?;
     lengthen_one(&mut schedule, added_ms);
     time_scale::stretch(&mut schedule, factor);
     let holds = scale.failover != Failover::Never && test.fault_time.is_none();

@@ -17,6 +17,7 @@ mod disks;
 pub mod external;
 pub mod fault_weights;
 mod faults;
+pub(crate) mod groups;
 mod latency;
 mod levels;
 mod membership;

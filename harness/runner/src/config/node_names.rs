@@ -1,47 +1,62 @@
-//! The names by which a schedule refers to containers: those of their services, their host names and their aliases.
+//! The names by which a schedule refers to nodes: those of groups and services, host names and aliases.
 
+use splitbrain_nemesis::groups::NodeGroup;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::Selector;
-use splitbrain_systems::{Site, System};
+use splitbrain_systems::Site;
 
 use super::catalog;
+use super::test_file::Test;
+use crate::failure::Failure;
 
 /// The names of each node. A node's own name, such as `n1`, always takes precedence, because recorded schedules use it.
 #[derive(Debug, Default)]
 pub(super) struct NodeNames {
     by_node: Vec<Vec<String>>,
+    /// All groups, and those that are subject to faults.
+    groups: Vec<NodeGroup>,
+    pub(super) fault_groups: Vec<NodeGroup>,
     /// How many of the nodes are subject to faults.
     with_faults: usize,
 }
 
 impl NodeNames {
-    /// The names in a cluster with so many nodes that are subject to faults. Errors in its file are reported elsewhere.
-    pub(super) fn of(system: &dyn System, with_faults: u16, options: &[String]) -> Self {
+    /// The names in the cluster of a test. Errors in the containers of its file are reported elsewhere.
+    pub(super) fn of(test: &Test) -> Result<Self, Failure> {
+        let with_faults = test.nodes.len();
         let plan = || {
-            let file = system.spec().filter(|file| file.has_containers())?;
-            let options = Vec::from_iter(super::resolve::system_options(system, options).ok()?);
-            let prefix = crate::fetch::packages::prefix(file);
-            let site = Site::sample(with_faults - file.group_nodes(true), &options, prefix.as_deref());
+            let file = test.spec().filter(|file| file.has_containers())?;
+            let (options, prefix) = (Vec::from_iter(test.options.clone()), file.package_directory());
+            let site = Site::sample(
+                with_faults as u16 - file.group_nodes(true),
+                &options,
+                prefix.as_deref(),
+            );
             file.plan(catalog::driver(file).ok()?, &site, 0, 0).ok()
         };
         let nodes = plan().map(|plan| plan.nodes).unwrap_or_default();
         let names = nodes
             .iter()
             .map(|node| node.names(&nodes).into_iter().map(str::to_owned).collect());
-        Self {
+        Ok(Self {
             by_node: names.collect(),
-            with_faults: with_faults.into(),
-        }
+            groups: test.node_groups(),
+            fault_groups: test.fault_groups()?,
+            with_faults,
+        })
     }
 
-    /// The nodes with this name: all replicas, for a service.
+    /// The nodes with this name: all of them, for a group or a service.
     pub(super) fn nodes(&self, name: &str, first_node: u16) -> Result<Vec<Node>, String> {
         let numbered = Node::named(name, first_node);
         let named = (1..)
             .map(Node)
             .zip(&self.by_node)
             .filter(|(_, names)| names.iter().any(|it| it == name));
-        let named: Vec<Node> = named.map(|(node, _)| node).collect();
+        let mut named: Vec<Node> = named.map(|(node, _)| node).collect();
+        if let Some(group) = self.groups.iter().find(|it| it.name == name && named.is_empty()) {
+            named.clone_from(&group.nodes);
+        }
         match numbered {
             Ok(node) if named.is_empty() || node.index() < self.with_faults => Ok(vec![node]),
             Err(error) if named.is_empty() => {
@@ -50,16 +65,22 @@ impl NodeNames {
                     .iter()
                     .take(self.with_faults)
                     .map(|names| format!(", {}", names[0]));
-                Err(format!("{error}{}", hosts.collect::<String>()))
+                let groups = self.fault_groups.iter().filter(|_| self.groups.len() > 1);
+                let groups = groups.map(|group| format!(", {}", group.name));
+                let mut names = Vec::new();
+                for name in hosts.chain(groups) {
+                    names.extend((!names.contains(&name)).then_some(name));
+                }
+                Err(format!("{error}{}", names.concat()))
             }
             _ if named.iter().any(|node| node.index() >= self.with_faults) => Err(format!(
-                "{name} is exempt from faults; name another node, or change `exempt`"
+                "{name} is exempt from faults; name another node, or change `exempt` or `faults`"
             )),
             _ => Ok(named),
         }
     }
 
-    /// Replaces the names in the selector of a trigger with those of their nodes.
+    /// Replaces the names of single containers in the selector of a trigger with those of their nodes.
     pub(super) fn resolve(&self, selector: &mut String, first_node: u16) -> Result<(), String> {
         let is_name = |word: &str| {
             self.by_node.iter().flatten().any(|name| name == word)
@@ -72,6 +93,7 @@ impl NodeNames {
         {
             None => Ok(word.to_owned()),
             Some([node]) => Ok(node.name(first_node)),
+            Some(_) if self.fault_groups.iter().any(|group| group.name == word) => Ok(word.to_owned()),
             Some(_) => Err(format!(
                 "{word} has several replicas; name one in a trigger, such as {word}-1"
             )),

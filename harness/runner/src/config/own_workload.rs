@@ -5,7 +5,6 @@ use splitbrain_systems::{Site, SystemSpec};
 use super::catalog;
 use super::test_file::Test;
 use crate::failure::{Failure, Result};
-use crate::fetch;
 use crate::user_workload::Program;
 
 impl Test {
@@ -23,7 +22,7 @@ impl Test {
     /// Renders templates outside the sandbox, where the nodes have placeholders for addresses and directories.
     pub(crate) fn at_sample_site<T>(&self, render: impl FnOnce(Site<'_>) -> T) -> T {
         let options = Vec::from_iter(self.options.clone());
-        let prefix = self.spec().and_then(fetch::packages::prefix);
+        let prefix = self.spec().and_then(SystemSpec::package_directory);
         render(Site {
             seed: self.seed,
             ..Site::sample(self.layout().voters as u16, &options, prefix.as_deref())

@@ -11,7 +11,6 @@ use splitbrain_nemesis::schedule::{CustomFault, FaultKind};
 use splitbrain_systems::{CATALOG, FileClient, System, catalog_spec};
 
 use crate::failure::{Failure, Result};
-use crate::fetch::packages;
 use crate::workload::checker::Checker;
 use crate::workload::{Model, OPT_IN_WORKLOADS, WORKLOADS, Workload};
 
@@ -203,7 +202,7 @@ impl Registry {
                     .drivers
                     .iter()
                     .find(|driver| Some(driver.name()) == file.client.as_ref().map(FileClient::driver))?;
-                file.register(*driver, packages::prefix(&file).as_deref()).ok()
+                file.register(*driver, file.package_directory().as_deref()).ok()
             });
             self.systems.iter().copied().chain(catalog).collect()
         })

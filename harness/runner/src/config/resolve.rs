@@ -158,6 +158,7 @@ impl Request<'_> {
             threads: Vec::new(),
             has_derived_time_limit: false,
             is_paced: false,
+            traffic: None,
             omission: None,
             unavailable_faults: Vec::new(),
             measured_failover_time: None,
@@ -172,20 +173,14 @@ impl Request<'_> {
     }
 
     fn choose_faults(self, test: &mut Test) -> Result<()> {
-        let nodes = (test.nodes.len() as u16, test.first_node());
         let mut options = self.options.clone();
+        // The groups are rendered with them.
+        test.options = system_options(self.system, &options.option)?;
         (options.nemesis, test.unavailable_faults) = super::default_faults::expand(self.options, test)?;
         for sentence in &test.unavailable_faults {
             output::note_once(&format!("note: {sentence}"));
         }
-        let (chosen, schedule) = faults(
-            &options,
-            test.control,
-            self.system,
-            test.seed,
-            test.time_limit,
-            nodes,
-        )?;
+        let (chosen, schedule) = faults(&options, self.system, test)?;
         (test.nemesis, test.fault_variants, test.schedule) = (chosen.kinds, chosen.variants, schedule);
         external::check_faults(self.system, &test.nemesis)?;
         nodes_can_lie(self.system, &test.nemesis)
@@ -221,7 +216,6 @@ impl Request<'_> {
         for note in notes {
             output::note_once(&format!("note: {note}"));
         }
-        test.options = system_options(system, &options.option)?;
         let invalid = if system.spec().is_some() {
             Failure::Usage
         } else {
@@ -275,7 +269,8 @@ impl Request<'_> {
             && system.spec().is_some_and(|file| !file.sets_clients())
             && usual_rate(system, workload, None).is_some();
         let usual = if is_doubled {
-            usual.max(4 * layout.pairs())
+            // A fault must catch a request to an application at the right step.
+            usual.max(if test.is_application() { 8 } else { 4 } * layout.pairs())
         } else {
             usual
         };
@@ -299,12 +294,14 @@ impl Request<'_> {
     /// Generates the final schedule, and checks that the cluster allows it.
     fn complete_faults(self, test: &mut Test) -> Result<()> {
         disks_can_fail(self.system, test)?;
+        super::groups::requested_variants(test)?;
         super::suite::Settings::of(test)?;
         test.expected_exits()?;
         external::complete(test, self.options.allow_external)?;
         test.is_paced =
             self.options.timing.is_none() && super::sequence::applies(test, self.options.time_limit)?;
         super::faults::complete(test, self.options.time_limit)?;
+        super::groups::check_schedule(test, &test.schedule)?;
         super::upgrade::upgraded(test)?;
         super::minority::corruptible_nodes(test)?;
         super::membership::check(

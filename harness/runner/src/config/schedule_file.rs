@@ -74,6 +74,8 @@ struct File {
 struct Entry {
     kind: FaultKind,
     variant: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    scope: Option<String>,
     start: Span,
     stop: Span,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -108,7 +110,7 @@ pub fn read(path: &Path, nodes: (usize, u16), time_limit: Span, run_seed: u64) -
     read_with_names(path, &NodeNames::default(), nodes, time_limit, run_seed)
 }
 
-/// The same for a schedule that may also name containers.
+/// The same for a schedule that may also name groups and containers.
 pub(super) fn read_with_names(
     path: &Path,
     names: &NodeNames,
@@ -140,7 +142,7 @@ pub(super) fn read_with_names(
     };
     schedule.validate(nodes).map_err(|error| fail(&error))?;
     for fault in &schedule.events {
-        let checked = check(fault, nodes + schedule.spares(), first_node);
+        let checked = check(fault, names, nodes + schedule.spares(), first_node);
         checked.map_err(|error| fail(&format!("in fault {}: {error}", fault.id)))?;
     }
     if let Some(times) = file.repeat {
@@ -172,10 +174,17 @@ pub(super) fn read_with_names(
 }
 
 /// Checks a fault's triggers, and how they fit its other keys.
-fn check(fault: &ScheduledFault, nodes: usize, first_node: u16) -> std::result::Result<(), String> {
-    fault
-        .triggers()
-        .try_for_each(|trigger| trigger.check(nodes, first_node))?;
+fn check(
+    fault: &ScheduledFault,
+    names: &NodeNames,
+    nodes: usize,
+    first_node: u16,
+) -> std::result::Result<(), String> {
+    for trigger in fault.triggers() {
+        trigger
+            .without_groups(&names.fault_groups)
+            .check(nodes, first_node)?;
+    }
     let has_target =
         |trigger: &Option<Box<Trigger>>| trigger.as_ref().is_some_and(|trigger| trigger.target.is_some());
     let variant = fault.variant;
@@ -214,7 +223,8 @@ pub fn to_toml(schedule: &Schedule, faults: &[FaultRecord], first_node: u16) -> 
         let nodes = chosen.map_or(&[][..], |fault| &fault.nodes);
         Entry {
             kind: scheduled.variant.kind(),
-            variant: scheduled.variant.name().to_owned(),
+            variant: scheduled.variant.unscoped().name().to_owned(),
+            scope: scheduled.variant.scope().map(|scope| scope.to_string()),
             start: Span::millis(scheduled.start_ms),
             stop: Span::millis(scheduled.stop_ms),
             when: scheduled.when,
@@ -261,6 +271,10 @@ impl Entry {
             None => mix_seed(run_seed, &format!("fault {id}")),
         };
         let in_fault = |error: String| format!("in fault {id}: {error}");
+        let variant = match &self.scope {
+            Some(scope) => variant.within(scope.parse().map_err(in_fault)?),
+            None => variant,
+        };
         let mut nodes = Vec::new();
         for name in &self.nodes {
             nodes.extend(node_names.nodes(name, first_node).map_err(in_fault)?);

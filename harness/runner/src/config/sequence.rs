@@ -57,10 +57,29 @@ pub(super) fn applies(test: &Test, time_limit: Option<Span>) -> Result<bool> {
 
 /// The default schedule. Without a `time_limit`, the load lasts until every type has occurred.
 pub(super) fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Result<Generated> {
+    let end_ms = time_limit.unwrap_or(TIME_LIMIT_DEFAULT).as_millis() - TAIL_MS;
+    let schedule = schedule(test, scale, time_limit, end_ms)?;
+    let needed = Span::seconds((schedule.end_ms() + TAIL_MS / 2).div_ceil(1_000));
+    Ok(Generated {
+        schedule,
+        time_limit: time_limit.unwrap_or(needed.max(TIME_LIMIT_DEFAULT)),
+    })
+}
+
+/// Its first pass, and the further episodes that end by `end_ms`.
+pub(super) fn schedule(
+    test: &Test,
+    scale: &TimeScale,
+    time_limit: Option<Span>,
+    end_ms: u64,
+) -> Result<Schedule> {
     let system = test.system()?;
     let [partition_ms, pause_ms] = long_faults(scale, time_limit).map(|time| Span(time).as_millis());
     let count = targets(system, test);
+    let (groups, links) = test.covered_groups()?;
     let sequence = Sequence {
+        groups,
+        links,
         kinds: test.nemesis.clone(),
         variants: test.fault_variants.clone(),
         count,
@@ -71,7 +90,6 @@ pub(super) fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>)
         pause_ms,
         ..Sequence::default()
     };
-    let end_ms = time_limit.unwrap_or(TIME_LIMIT_DEFAULT).as_millis() - TAIL_MS;
     let mut schedule: Schedule =
         (sequence.generate(mix_seed(test.seed, "nemesis"), end_ms)).map_err(contradiction)?;
     name_actions(&mut schedule, system)?;
@@ -79,11 +97,7 @@ pub(super) fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>)
     if scale.failover != Failover::Never && schedule.events.iter().any(ScheduledFault::removes_leader) {
         schedule.failover_wait_ms = Some(Span(scale.failover_wait()).as_millis());
     }
-    let needed = Span::seconds((schedule.end_ms() + TAIL_MS / 2).div_ceil(1_000));
-    Ok(Generated {
-        schedule,
-        time_limit: time_limit.unwrap_or(needed.max(TIME_LIMIT_DEFAULT)),
-    })
+    Ok(schedule)
 }
 
 /// The durations of the first partition and the first pause.

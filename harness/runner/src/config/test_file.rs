@@ -155,6 +155,9 @@ pub struct Test {
     /// Whether it has the default schedule, whose faults wait for the cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_paced: bool,
+    /// What that schedule was adapted to, in a cluster of several groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) traffic: Option<super::groups::Traffic>,
     /// Why the rest of that schedule was omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) omission: Option<Omission>,

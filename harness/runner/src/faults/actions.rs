@@ -5,7 +5,7 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use splitbrain_consensus::{NodeId, Role};
-use splitbrain_nemesis::actions::{Actions, Response};
+use splitbrain_nemesis::actions::{Actions, NodeControl, Response};
 use splitbrain_nemesis::commands::FaultCommands;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, Selector};
@@ -74,6 +74,10 @@ impl Administrator {
 impl Actions for Administrator {
     fn commands(&self) -> Option<&dyn FaultCommands> {
         self.cluster.deployment.fault_commands()
+    }
+
+    fn node_control(&self) -> Option<&dyn NodeControl> {
+        Some(&*self.cluster)
     }
 
     fn targets(&self, name: &str) -> (Selector, Vec<Node>) {

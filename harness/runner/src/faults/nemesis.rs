@@ -12,20 +12,25 @@ use splitbrain_nemesis::conductor::{
 };
 use splitbrain_nemesis::faults::Arena;
 use splitbrain_nemesis::membership::Membership;
-use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_nemesis::process::Nodes as _;
+use splitbrain_nemesis::schedule::{FaultKind, Schedule};
+use splitbrain_workloads::ops::Interruption;
 
 use super::actions::Administrator;
 use super::control::Applying;
 use super::failovers::{Failovers, Succession};
 use super::holding::Holder;
-use super::pacing::{self, Observer, Pacer, REPEAT_TIME, Serving};
+use super::pacing::{self, AFTER_TAKEOVER, Observer, Pacer, REPEAT_TIME, Serving};
 use super::quiet::Quiet;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::recovery_time;
 use crate::cluster::view::View;
+use crate::config::generate;
+use crate::config::groups::Traffic;
 use crate::config::sequence::has_own_timing;
 use crate::config::test_file::Test;
-use crate::config::time_scale::{Failover, TimeScale};
+use crate::config::time_scale::{FAILOVER_WAIT, Failover, LONG_FAULT, TimeScale};
+use crate::failure::host;
 use crate::history::{Clock, NemesisLog, restarts};
 use crate::load::Load;
 use crate::load::service::Pending;
@@ -53,6 +58,8 @@ struct Observed<'a> {
     context: &'a Context,
     /// Without a known leader: the fault that interrupted the updates, and when they resumed.
     outage: Cell<Option<(u32, Option<u64>)>>,
+    /// The last fault during which a group without clients got a new leader, and when that was first seen.
+    election: Cell<Option<(u32, u64)>>,
 }
 
 impl Observer for Observed<'_> {
@@ -84,6 +91,33 @@ impl Observer for Observed<'_> {
                 Succession::Pending
             }
         }
+    }
+
+    fn awaits_group(&self, held: Held<'_>) -> Option<bool> {
+        let group = self.context.view.group_of(*held.nodes.first()?)?;
+        if !held.event.removes_own_leader() || group.nodes.len() < 2 {
+            return None;
+        }
+        let (id, now_ns) = (held.event.id, self.now_ns());
+        let has_successor = group.leaders().iter().any(|node| !held.nodes.contains(node));
+        let known = self.election.get().filter(|(fault, _)| *fault == id);
+        self.election.set(known.or(has_successor.then_some((id, now_ns))));
+        let (since_ns, wait) = match self.election.get() {
+            None if group.fails_over => (held.start_ns, FAILOVER_WAIT),
+            None => (held.start_ns, LONG_FAULT),
+            // The other groups need some time to find the new leader.
+            Some((_, at_ns)) => match self.context.failovers.others_acknowledged(&[], at_ns) {
+                Some(false) => (at_ns, REPEAT_TIME),
+                _ => (at_ns, 2 * AFTER_TAKEOVER),
+            },
+        };
+        Some(Duration::from_nanos(now_ns - since_ns) < wait)
+    }
+
+    fn are_groups_settled(&self) -> bool {
+        let Context { cluster, view, .. } = self.context;
+        let groups = cluster.network().groups();
+        groups.len() < 2 || view.are_groups_settled(groups[0].nodes.len())
     }
 
     fn serving(&self, cutoff_ns: u64) -> Serving {
@@ -158,6 +192,35 @@ impl Context {
         late()
     }
 
+    /// The test, with a default schedule that covers the groups that still run, and the pairs of them that have communicated.
+    fn with_traffic(&self) -> crate::failure::Result<Test> {
+        let (network, mut test) = (self.cluster.network(), self.test.clone());
+        let groups = network.groups();
+        if !test.is_paced || groups.len() < 2 {
+            return Ok(test);
+        }
+        let name = |index: usize| groups[index].name.clone();
+        let has_completed = |index: &usize| {
+            groups[*index]
+                .nodes
+                .iter()
+                .any(|it| self.cluster.processes().has_completed(*it))
+        };
+        test.traffic = Some(Traffic {
+            links: network
+                .linked_groups()
+                .map_err(|error| host("counting packets", &error))?,
+            completed: (1..groups.len()).filter(has_completed).map(name).collect(),
+        });
+        let generated = generate(
+            &test,
+            &self.scale,
+            (!test.has_derived_time_limit).then_some(test.time_limit),
+        )?;
+        (test.schedule, test.time_limit) = (generated.schedule, generated.time_limit);
+        Ok(test)
+    }
+
     /// In a generated schedule with fixed times, a node of a user's system gets the recovery time before a fault restarts it.
     fn decide_restart(&self, step: Step<'_>, schedule: &Schedule, cluster: &Observed<'_>) -> Hold {
         let episode = step.fault.start_ms..=step.fault.stop_ms;
@@ -178,7 +241,7 @@ impl Context {
     /// Conducts the schedule, and those that replace it.
     fn conduct(self, stop: &StopRequest) -> Outcome {
         let (log, clock) = (&*self.log, self.clock());
-        let primaries = || self.view.primaries();
+        let primaries = || self.view.all_primaries();
         let arena = Arena {
             network: self.cluster.network(),
             nodes: self.cluster.processes(),
@@ -199,16 +262,25 @@ impl Context {
             // The conductor starts only with the first fault, which may stop the node for good.
             arena.observe_disks();
         }
-        let mut schedule = self.test.schedule.clone();
         self.cluster.processes().note_servers();
-        let postponed = self.wait_for_load(&schedule, stop);
+        let postponed = self.wait_for_load(&self.test.schedule, stop);
         self.cluster.processes().note_servers();
+        let (test, mut notes) = match self.with_traffic() {
+            Ok(test) => (test, Vec::new()),
+            Err(failure) => (
+                self.test.clone(),
+                vec![format!(
+                    "the faults were not adapted to the traffic between the groups: {failure}"
+                )],
+            ),
+        };
+        let mut schedule = test.schedule.clone();
         log.state().postponed = postponed;
         let origin_ns = self.origin_ns + postponed.as_nanos() as u64;
-        let mut holder = Holder::new(self.test.clone(), self.scale, postponed);
+        let mut holder = Holder::new(test.clone(), self.scale, postponed);
         let new_pacer = || {
             Pacer::new(
-                self.test.clone(),
+                test.clone(),
                 self.administrator.system,
                 self.scale,
                 self.origin_ns,
@@ -219,6 +291,7 @@ impl Context {
         let observed = Observed {
             context: &self,
             outage: Cell::new(None),
+            election: Cell::new(None),
         };
         let mut held_before = Duration::ZERO;
         let mut control = self
@@ -267,6 +340,8 @@ impl Context {
                     Event::Stopped { stop_ns, .. } => (false, Some(*stop_ns)),
                     other => (matches!(other, Event::Started { .. }), None),
                 };
+                let interruption = interruption(&event, &schedule).filter(|_| self.test.is_application());
+                self.load.generator().expect_interruption(interruption);
                 log.take(event, events);
                 if is_start {
                     self.load.service.suspend();
@@ -286,7 +361,8 @@ impl Context {
                 None => {
                     log.state().control = control.map(|control| control.finish(is_whole));
                     self.load.served.restart(clock.now_ns());
-                    let (test, notes) = pacer.map_or((holder.test, holder.notes), Pacer::finish);
+                    let (test, more) = pacer.map_or((holder.test, holder.notes), Pacer::finish);
+                    notes.extend(more);
                     return Outcome {
                         conducted,
                         test,
@@ -296,6 +372,18 @@ impl Context {
             }
         }
     }
+}
+
+/// If this event begins a delay, how the fault that follows will interrupt the delayed requests.
+fn interruption(event: &Event, schedule: &Schedule) -> Option<Interruption> {
+    let Event::Started { id, variant, .. } = event else {
+        return None;
+    };
+    let next = schedule.events.iter().find(|fault| fault.id == id + 1)?;
+    (variant.kind() == FaultKind::Delay).then_some(match next.variant.kind() {
+        FaultKind::Partition => Interruption::LostResponse,
+        _ => Interruption::Stall,
+    })
 }
 
 /// A conductor at work on a thread of its own, since faults block for milliseconds.

@@ -20,7 +20,7 @@ use crate::units::Span;
 use crate::workload::ops::EVENTUAL;
 
 /// How long a fault continues after the takeover, so that clients use both sides. It exceeds the default operation timeout.
-const AFTER_TAKEOVER: Duration = Duration::from_secs(1);
+pub(super) const AFTER_TAKEOVER: Duration = Duration::from_secs(1);
 /// How long a cluster that recovered late serves before the next fault.
 const AFTER_RECOVERY: Duration = Duration::from_millis(500);
 /// How long doubtful service is observed. Clients need a few retries to find a key that a node no longer serves.
@@ -45,6 +45,14 @@ pub(super) trait Observer {
     fn now_ns(&self) -> u64;
     /// Whether the other nodes have taken over since the fault began.
     fn succession(&self, held: Held<'_>) -> Succession;
+    /// Whether a fault at the leader of a group without clients must stay active; `None` for any other fault.
+    fn awaits_group(&self, _held: Held<'_>) -> Option<bool> {
+        None
+    }
+    /// Whether the groups without clients are ready again. The clients are often served before that.
+    fn are_groups_settled(&self) -> bool {
+        true
+    }
     /// The state of the operations that were pending at `cutoff_ns`.
     fn serving(&self, cutoff_ns: u64) -> Serving;
     /// See [`Service::is_doubtful`](crate::load::service::Service::is_doubtful).
@@ -132,7 +140,7 @@ impl Pacer {
         }
         let waits = match awaited {
             _ if is_broken || left < RESERVE => false,
-            Some(held) => self.awaits_takeover(held, cluster),
+            Some(held) => (cluster.awaits_group(held)).unwrap_or_else(|| self.awaits_takeover(held, cluster)),
             None if step.is_start && step.is_healed && step.waited < self.settle => true,
             None => begins_episode && self.awaits_service(step.is_healed, step.waited, cluster),
         };
@@ -251,6 +259,7 @@ impl Pacer {
             Serving::Untested => waited < self.test.op_timeout.0 + AFTER_RECOVERY,
             Serving::Refused => true,
         };
+        let is_healed = is_healed && cluster.are_groups_settled();
         let is_healing = !is_healed && waited < self.scale.recovery_timeout(self.start_up);
         // A node that returned an outdated read may have become a standby since.
         let is_lagging = self.lag.0 > 0 && waited < self.convergence_wait().min(self.lag.1 + REPEAT_TIME);

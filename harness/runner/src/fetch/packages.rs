@@ -2,10 +2,9 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
-use sha2::{Digest as _, Sha256};
 use splitbrain_systems::SystemSpec;
 
 use super::tools::run;
@@ -16,24 +15,12 @@ use crate::output;
 /// Marks an environment as complete. It cannot be built elsewhere and renamed, because its programs contain its path.
 const COMPLETE: &str = ".complete";
 
-/// The directory of the file's environment, if it lists valid packages.
-pub(crate) fn prefix(file: &SystemSpec) -> Option<PathBuf> {
-    let packages = file.install.as_ref()?.packages().ok()?.concat();
-    let hash = Sha256::digest(packages.join("\n"));
-    let first = packages
-        .first()?
-        .replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "-");
-    Some(cache().join(format!(
-        "{first:.60}-{:08x}",
-        u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]])
-    )))
-}
-
 /// Installs the file's packages, unless they are cached. Whoever wants the same meanwhile waits.
 pub(super) fn provide(file: &SystemSpec) -> Result<()> {
-    let (Some(Ok([conda, pip])), Some(prefix)) =
-        (file.install.as_ref().map(|it| it.packages()), prefix(file))
-    else {
+    let (Some(Ok([conda, pip])), Some(prefix)) = (
+        file.install.as_ref().map(|it| it.packages()),
+        file.package_directory(),
+    ) else {
         return Ok(());
     };
     if prefix.join(COMPLETE).exists() {

@@ -160,7 +160,8 @@ fn of_harness(results: Option<&RunResults>, nemesis: &[NemesisEvent]) -> Vec<Ent
                 nodes,
             } => {
                 let name = format!("fault {id} ({kind} {variant})");
-                entries.push(fault(*time, format!("{name} began: {}", nodes.join(", "))));
+                let nodes = results.map_or_else(|| nodes.join(", "), |it| it.node_names(nodes));
+                entries.push(fault(*time, format!("{name} began: {nodes}")));
                 started.insert(id, (*time, name));
             }
             NemesisEvent::Stop {

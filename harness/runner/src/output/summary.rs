@@ -111,9 +111,10 @@ fn title(results: &RunResults) -> String {
         .as_ref()
         .map(|mutant| format!(" with mutant {mutant}"))
         .unwrap_or_default();
-    let observers = match results.observers {
-        0 => String::new(),
-        observers => format!(" ({observers} of them observers)"),
+    let observers = match (results.group_sizes(), results.observers) {
+        (Some(sizes), _) => format!(" ({sizes})"),
+        (None, 0) => String::new(),
+        (None, observers) => format!(" ({observers} of them observers)"),
     };
     let spares = match results.spares {
         0 => String::new(),
@@ -122,7 +123,7 @@ fn title(results: &RunResults) -> String {
     format!(
         "{}{mutant}, {}{observers}{spares}, {:.0} s, seed {}",
         results.system_with_version(),
-        plural(results.nodes.len() as u64, "node"),
+        plural(results.node_count() as u64, "node"),
         results.load_seconds,
         results.seed
     )
@@ -292,6 +293,7 @@ mod tests {
             mutant: None,
             nodes: vec!["n1".into(), "n2".into(), "n3".into()],
             observers: 0,
+            groups: Vec::new(),
             spares: 0,
             first_ok_ms: Some(250.0),
             teardown_ms: None,

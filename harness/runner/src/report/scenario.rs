@@ -1,6 +1,6 @@
 //! The faults of a run with triggers, in one sentence.
 
-use splitbrain_nemesis::schedule::{FaultKind, Schedule};
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule, Scope};
 use splitbrain_reports::results::{FaultRecord, RunResults};
 
 pub use crate::compat::results::{last_fault_before_failure, scenario};
@@ -13,7 +13,7 @@ const FAULTS_MAX: usize = 12;
 #[must_use]
 pub fn describe_faults(results: &RunResults, schedule: &Schedule) -> Option<String> {
     if schedule.repeat.is_none() {
-        return sentence(&results.faults);
+        return sentence(results, &results.faults);
     }
     let len = schedule.once().events.len().max(1) as u32;
     let last = preceding_fault(results)?.id;
@@ -28,7 +28,7 @@ pub fn describe_faults(results: &RunResults, schedule: &Schedule) -> Option<Stri
     Some(format!(
         "in repetition {}, {}{later}",
         round + 1,
-        sentence(&faults)?
+        sentence(results, &faults)?
     ))
 }
 
@@ -44,42 +44,76 @@ pub fn preceding_fault(results: &RunResults) -> Option<&FaultRecord> {
     earlier.max_by_key(|fault| fault.start_ns)
 }
 
-fn sentence(faults: &[FaultRecord]) -> Option<String> {
+fn sentence(results: &RunResults, faults: &[FaultRecord]) -> Option<String> {
     if faults.len() > FAULTS_MAX || faults.iter().all(|fault| fault.trigger.is_none()) {
         return None;
     }
     let clause = |fault: &FaultRecord| match &fault.trigger {
-        Some(trigger) => format!("{} {trigger}", what(fault)),
-        None => what(fault),
+        Some(trigger) => format!("{} {trigger}", what(results, fault)),
+        None => what(results, fault),
     };
     Some(faults.iter().map(clause).collect::<Vec<_>>().join("; then "))
 }
 
-fn what(fault: &FaultRecord) -> String {
-    let (nodes, variant) = (fault.nodes.join(", "), &fault.variant);
-    let was = if fault.nodes.len() == 1 { "was" } else { "were" };
-    match (fault.kind.parse(), &fault.nodes[..]) {
-        (Ok(FaultKind::Kill), [_, ..]) => format!("{nodes} {was} killed"),
-        (Ok(FaultKind::Terminate), [_, ..]) => format!("{nodes} {was} terminated"),
-        (Ok(FaultKind::Pause), [_, ..]) => format!("{nodes} {was} paused"),
-        (Ok(FaultKind::Power | FaultKind::TornWrite), [_, ..]) => format!("{nodes} lost power"),
-        (Ok(FaultKind::Partition), [_]) if variant == "one" || variant == "isolated-leader" => {
+/// What a fault did, as a clause with the names of the groups.
+pub(super) fn what(results: &RunResults, fault: &FaultRecord) -> String {
+    let parsed = (fault.kind.parse().ok()).and_then(|kind| FaultVariant::named(kind, &fault.variant));
+    let (scope, variant) = (
+        parsed.and_then(FaultVariant::scope),
+        parsed.map(FaultVariant::unscoped),
+    );
+    let name = variant.map_or(&*fault.variant, |it| it.name());
+    let group = fault.nodes.first().and_then(|node| results.group_of(node));
+    let is_singular = fault.nodes.len() == 1 || group.is_some_and(|it| it.nodes == fault.nodes);
+    let (nodes, was) = (
+        results.node_names(&fault.nodes),
+        if is_singular { "was" } else { "were" },
+    );
+    let peers = match scope {
+        Some(Scope::Links(first, second)) if group.is_some_and(|it| it.name == second) => {
+            Some(first.to_owned())
+        }
+        Some(Scope::Links(_, second)) => Some(second.to_owned()),
+        Some(Scope::Clients(_)) => Some("the clients".to_owned()),
+        Some(Scope::Group(own)) if group.is_some_and(|it| it.nodes != fault.nodes) => {
+            Some(format!("the rest of {own}"))
+        }
+        _ => None,
+    };
+    let stopped = |how: &str| match scope {
+        Some(Scope::Process(_, process)) => format!("`{process}` on {nodes} was {how}"),
+        _ => format!("{nodes} {was} {how}"),
+    };
+    match (fault.kind.parse(), &fault.nodes[..], peers) {
+        (Ok(FaultKind::Kill), [_], _) if variant.is_some_and(FaultVariant::erases_data) => {
+            format!("{nodes} was killed and lost its data")
+        }
+        (Ok(FaultKind::Kill), [_, ..], _) => stopped("killed"),
+        (Ok(FaultKind::Terminate), [_, ..], _) => stopped("terminated"),
+        (Ok(FaultKind::Pause), [_, ..], _) => stopped("paused"),
+        (Ok(FaultKind::Power | FaultKind::TornWrite), [_, ..], _) => format!("{nodes} lost power"),
+        (Ok(FaultKind::Partition), [_, ..], Some(peers)) if name == "one-way" => match scope {
+            Some(Scope::Clients(_)) => format!("the responses of {nodes} to the clients were lost"),
+            Some(Scope::Links(..)) => format!("{nodes} received nothing from {peers}"),
+            _ => format!("{nodes} had a one-way partition from {peers}"),
+        },
+        (Ok(FaultKind::Partition), [_, ..], Some(peers)) => format!("{nodes} {was} cut off from {peers}"),
+        (Ok(FaultKind::Partition), [_], _) if name == "one" || name == "isolated-leader" => {
             format!("{nodes} was isolated")
         }
-        (Ok(FaultKind::Action), [_]) => format!("{nodes} began the action {variant}"),
-        (Ok(FaultKind::Hold), [from, to]) if variant == "connection" || variant == "link" => {
-            format!("the messages on a {variant} from {from} to {to} were held")
+        (Ok(FaultKind::Action), [_], _) => format!("{nodes} began the action {name}"),
+        (Ok(FaultKind::Hold), [from, to], _) if name == "connection" || name == "link" => {
+            let [from, to] = [from, to].map(|node| results.node_names(std::slice::from_ref(node)));
+            format!("the messages on a {name} from {from} to {to} were held")
         }
-        (Ok(FaultKind::Hold), [_, ..]) => {
-            format!(
-                "the messages {} {nodes} were held",
-                variant
-                    .split_once('-')
-                    .map_or("from and to", |(direction, _)| direction)
-            )
+        (Ok(FaultKind::Hold), [_, ..], _) => {
+            let direction = name
+                .split_once('-')
+                .map_or("from and to", |(direction, _)| direction);
+            format!("the messages {direction} {nodes} were held")
         }
-        (_, []) => format!("{} {variant} was injected", fault.kind),
-        _ => format!("{} {variant} was injected at {nodes}", fault.kind),
+        (_, [], _) => format!("{} {} was injected", fault.kind, fault.variant),
+        _ => format!("{} {} was injected at {nodes}", fault.kind, fault.variant),
     }
 }
 

@@ -117,6 +117,7 @@ impl<'a> Conclusion<'a> {
                 counterexample: checked.counterexample,
                 faults: recorded.log.faults(),
                 interrupted: after.interrupted.is_some(),
+                groups: test.group_records(after.reach.as_ref().map_or(&[], |reach| &reach.links)),
                 ..results
             },
         })
@@ -227,8 +228,9 @@ impl<'a> Conclusion<'a> {
     fn add_evidence(&mut self) -> Result<()> {
         let (results, history) = (&mut self.results, &self.examined.run.history);
         if let (Some(found), None) = (&mut results.counterexample, self.test.ops()) {
+            let roles = self.test.without_other_groups(&self.nemesis);
             found.answered =
-                Scene::new(self.test, &results.era, history, &results.faults, &self.nemesis).describe(found);
+                Scene::new(self.test, &results.era, history, &results.faults, &roles).describe(found);
         }
         // Their reads are never stale, so they show whether a write that another mode missed still exists.
         let is_linearizable =
@@ -573,6 +575,7 @@ pub(super) fn initial_results(test: &Test) -> RunResults {
             .map_or_else(|_| String::new(), |system| system.era().to_owned()),
         nodes: test.nodes.clone(),
         observers: test.observers,
+        groups: test.group_records(&[]),
         spares: test.schedule.spares(),
         faults_scheduled: test.schedule.events.len(),
         revision: RunResults::REVISION,

@@ -74,6 +74,11 @@ impl Stage<'_> {
                     .await;
             if recovery == Recovery::default() {
                 time::sleep(AFTERWARDS.saturating_sub(view.unchanged_for())).await;
+                if let Some(Err(error)) = may_go_on.then(|| cluster.recheck_readiness()) {
+                    recovery
+                        .doubts
+                        .push(format!("the readiness checks cannot be repeated: {error}"));
+                }
                 let deadline = Instant::now() + limits.timeout;
                 let awaits_service = || !load.served.has(ok_ops_min, weights) && Instant::now() < deadline;
                 let pending = || cluster.set_up().map_or_else(Vec::new, |_| cluster.pending());
@@ -90,7 +95,7 @@ impl Stage<'_> {
                     time::sleep(TICK).await;
                 }
                 recovery.doubts.extend(cluster.restarting());
-                let doubt = |(node, what)| format!("{node} still waited for {what}");
+                let doubt = |(node, what)| format!("{} still waited for {what}", cluster.label(node));
                 recovery.doubts.extend(pending().into_iter().map(doubt));
             }
             mark(marker, true);

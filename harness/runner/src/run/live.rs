@@ -21,6 +21,7 @@ use super::sources::Sources;
 use crate::cluster::clocks;
 use crate::cluster::cpu_demand::{Demand, Meter};
 use crate::cluster::crashes::Symptoms;
+use crate::cluster::group_view::GroupView;
 use crate::cluster::host_load::CpuWait;
 use crate::cluster::membership::{self, Engine};
 use crate::cluster::nodes::Cluster;
@@ -255,7 +256,7 @@ impl Stage<'_> {
             suite: Outcome::default(),
         };
         let has_leader = self.system.properties().has_leader;
-        let view = View::new(&self.test.all_nodes(), has_leader);
+        let view = View::with_groups(&self.test.all_nodes(), has_leader, GroupView::all(&self.cluster));
         let mut watchers = JoinSet::new();
         let result = match self.start(&view, &mut watchers, &mut after).await {
             // The conclusion reports it.

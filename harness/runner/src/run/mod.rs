@@ -144,10 +144,9 @@ fn used(test: &Test) -> Result<Vec<PathBuf>> {
             .release
             .map(|released| released.folder.clone()),
     );
-    if system.spec().is_some_and(|it| it.has_server()) {
-        used.push(fetch::cache());
-    }
-    if let Some(own) = system.spec() {
+    let included = system.spec().map_or_else(Vec::new, |spec| spec.included());
+    for own in system.spec().into_iter().chain(included) {
+        used.extend(own.has_server().then(fetch::cache));
         used.push(own.folder.clone());
         used.extend(
             own.commands()
@@ -155,7 +154,9 @@ fn used(test: &Test) -> Result<Vec<PathBuf>> {
                 .flat_map(|(_, words)| words)
                 .map(PathBuf::from),
         );
-        used.extend(fetch::packages::prefix(own));
+        used.extend(own.package_directory());
+    }
+    if system.spec().is_some() {
         used.extend(container::host_paths(test)?);
     }
     Ok(used)

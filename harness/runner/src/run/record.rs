@@ -104,7 +104,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     let version_output = fetch::version_output(system, test.program());
     let version = fetch::checked_version(system, version_output.as_deref())?;
     let build = crate::build::current(test, version_output.as_deref())?;
-    let logs = capture_logs(test, folder, &cluster, clock)?;
+    let logs = capture_logs(folder, &cluster, clock)?;
     stage.client_errors = Some(logs.errors.clone());
     let ear = capture::begin(test, clock);
     let watcher = system
@@ -189,15 +189,16 @@ pub(super) async fn record(test: &Test, folder: &RunFolder) -> Result<Recorded> 
     })
 }
 
-fn capture_logs(test: &Test, folder: &RunFolder, cluster: &Cluster, clock: Clock) -> Result<Capture> {
+fn capture_logs(folder: &RunFolder, cluster: &Cluster, clock: Clock) -> Result<Capture> {
     let nodes: Vec<String> = cluster.all_nodes().iter().map(ToString::to_string).collect();
     let mut files = Vec::new();
-    for (host, node) in cluster.hosts().iter().flat_map(|hosts| &hosts.0).zip(&nodes) {
-        let paths = test
-            .spec()
-            .map_or(Ok(Vec::new()), |spec| spec.log_paths(host))
-            .map_err(|error| Failure::Usage(error.message))?;
-        files.extend(paths.into_iter().map(|path| (node.clone(), path)));
+    for node in cluster.all_nodes() {
+        files.extend(
+            cluster
+                .log_paths(node)?
+                .into_iter()
+                .map(|path| (node.to_string(), path)),
+        );
     }
     Capture::start(folder, &nodes, &files, clock, Limits::from_environment()?.log)
         .map_err(|error| crate::failure::host("starting to capture the logs", &error))

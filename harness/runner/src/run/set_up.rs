@@ -5,19 +5,22 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::{join_all, try_join_all};
 use splitbrain_clock::real;
-use splitbrain_consensus::NodeId;
-use splitbrain_drivers::StatusError;
+use splitbrain_consensus::{NodeId, Role};
+use splitbrain_drivers::{Driver, StatusError};
 use splitbrain_nemesis::node::Node;
-use splitbrain_systems::{System, Task};
+use splitbrain_systems::{FORMED, NodeAddrs, System, Task, state_dir};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::live::{SILENT_WAIT, Stage, ticks};
 use super::start_up::{REJECTION_LIMIT, driver_advice, more_time};
 use crate::cluster::command::Logged;
+use crate::cluster::groups::Group;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::supervisor;
+use crate::cluster::view::ask;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 
@@ -87,21 +90,96 @@ impl SetUp<'_> {
             self.execute("`after-start`", &task, Path::new(".")).await?;
         }
         if let Some(tasks) = self.cluster.set_up() {
-            self.wait_until_ready().await?;
+            let groups = self
+                .cluster
+                .groups()
+                .iter()
+                .filter(|group| !group.awaited.is_empty());
+            try_join_all(groups.map(|group| self.form_group(group))).await?;
+            self.wait_until_ready(&self.cluster.all_nodes()).await?;
             for task in tasks {
                 self.execute("set-up", task, self.cluster.directory()).await?;
             }
         }
-        self.prepare().await
+        self.prepare(
+            self.system.name(),
+            self.cluster.driver(),
+            self.cluster.initial_members(),
+        )
+        .await
     }
 
-    async fn wait_until_ready(&self) -> Result<()> {
+    /// Forms a group as soon as its nodes are ready, and lets those that depend on it start.
+    async fn form_group(&self, group: &Group) -> Result<()> {
+        // The time limit begins when the groups that it depends on are formed. Each of those has its own.
+        let plans = group
+            .awaited
+            .iter()
+            .map(|node| &self.cluster.plans()[node.index()]);
+        for (index, ..) in plans
+            .flat_map(|plan| &plan.awaits)
+            .filter(|(.., it)| it == FORMED)
+        {
+            while !state_dir(NodeId(*index as u16 + 1)).join(FORMED).exists() {
+                sleep(real(POLL)).await;
+            }
+        }
+        self.wait_until_ready(&group.awaited).await?;
+        for task in &group.set_up {
+            self.execute("set-up", task, self.cluster.directory()).await?;
+        }
+        if let Some(driver) = group.driver {
+            self.prepare(&group.name, driver, &group.addrs).await?;
+            self.wait_for_roles(group, driver).await?;
+        }
+        let marked = group.mark_formed();
+        marked.map_err(|error| crate::failure::host("recording that a group is ready", &error))
+    }
+
+    /// Waits until all nodes of a group respond, and follow one leader if it has any.
+    async fn wait_for_roles(&self, group: &Group, driver: &dyn Driver) -> Result<()> {
+        let began = Instant::now();
+        loop {
+            let statuses = group
+                .addrs
+                .iter()
+                .map(|at| ask(driver, group.has_leader, *at, real(PREPARE_TIMEOUT)));
+            let (statuses, mut problems, mut leaders) = (join_all(statuses).await, Vec::new(), 0);
+            for (at, status) in group.addrs.iter().zip(statuses) {
+                match status.map(|status| status.role) {
+                    Ok(Role::Candidate) => problems.push(format!("{} has no leader", at.id)),
+                    Ok(role) => leaders += usize::from(role == Role::Leader),
+                    Err(error) => problems.push(format!(
+                        "{} did not respond to the status request: {error}",
+                        at.id
+                    )),
+                }
+            }
+            problems.extend((group.has_leader && leaders != 1).then(|| format!("{leaders} nodes lead")));
+            let Some(problem) = problems.first() else {
+                return Ok(());
+            };
+            if began.elapsed() >= self.limit {
+                return Err(Failure::host(format!(
+                    "the group {} was not ready after {} s: {problem}. Check its logs. {}",
+                    group.name,
+                    self.limit.as_secs(),
+                    more_time(self.system)
+                )));
+            }
+            *self.obstacle() = Some(format!("in {}, {problem}", group.name));
+            sleep(4 * PREPARE_INTERVAL).await;
+        }
+    }
+
+    async fn wait_until_ready(&self, nodes: &[Node]) -> Result<()> {
         let (began, limit) = (Instant::now(), self.limit + self.cluster.health_wait);
         // A node that waits for another is not the cause.
         while let Some((node, what)) = self
             .cluster
             .pending()
             .iter()
+            .filter(|(node, _)| nodes.contains(node))
             .min_by_key(|(_, what)| !what.starts_with("the "))
         {
             let unhealthy = |node: Node| Some((node, supervisor::unhealthy(NodeId(node.0))?));
@@ -163,14 +241,14 @@ impl SetUp<'_> {
     }
 
     /// Lets the driver create what clients expect, at the first node that can do so.
-    async fn prepare(&self) -> Result<()> {
+    async fn prepare(&self, name: &str, driver: &dyn Driver, nodes: &[NodeAddrs]) -> Result<()> {
         let limit = match self.cluster.set_up() {
             Some(_) => self.limit / 4,
             None => real(PREPARE_TIMEOUT),
         };
         let (began, mut rejected_since) = (Instant::now(), BTreeMap::new());
-        for node in self.cluster.initial_members().iter().cycle() {
-            let Err(error) = self.cluster.driver().prepare(node.endpoint(limit)).await else {
+        for node in nodes.iter().cycle() {
+            let Err(error) = driver.prepare(node.endpoint(limit)).await else {
                 break;
             };
             if !matches!(error, StatusError::Rejected(_)) {
@@ -188,8 +266,7 @@ impl SetUp<'_> {
             }
             if began.elapsed() >= self.limit {
                 return Err(Failure::host(format!(
-                    "the driver could not set up {} within {} s; the last request, for {}, failed: {error}{}. {}",
-                    self.system.name(),
+                    "the driver could not set up {name} within {} s; the last request, for {}, failed: {error}{}. {}",
                     self.limit.as_secs(),
                     node.id,
                     driver_advice(self.system, self.cluster),

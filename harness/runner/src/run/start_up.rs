@@ -7,15 +7,15 @@ use splitbrain_consensus::NodeId;
 use splitbrain_drivers::{NodeStatus, StatusError};
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::SystemError;
-use splitbrain_systems::System;
+use splitbrain_systems::{NodeAddrs, System};
 use tokio::task::JoinSet;
 use tokio::time;
 
 use super::live::{Aftermath, SILENT_WAIT, Stage, ticks};
 use crate::cluster::crashes::Symptoms;
 use crate::cluster::maelstrom;
-use crate::cluster::nodes::Cluster;
-use crate::cluster::view::{View, ask, watch};
+use crate::cluster::nodes::{Cluster, node_of};
+use crate::cluster::view::{View, Watched, ask, watch};
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::suite::Step;
@@ -84,8 +84,7 @@ impl Stage<'_> {
                 .hosts()
                 .is_some_and(|hosts| hosts.get(at.id).is_spare());
             view.set_outside(Node(at.id.0), is_spare);
-            let (cluster, view, log) = (Arc::clone(&self.cluster), Arc::clone(view), Arc::clone(&self.log));
-            watchers.spawn(watch(cluster, system, *at, view, log, self.pen.clock()));
+            self.watch(view, *at, watchers);
         }
         let (mut interrupted, mut looks) = (self.interrupted.clone(), ticks());
         let (deadline, untold) = (time::sleep(self.scale.start_timeout()), time::sleep(SILENT_WAIT));
@@ -122,6 +121,32 @@ impl Stage<'_> {
                 _ = looks.tick() => if !self.cluster.deaths()?.is_empty() { return Ok(false) },
             }
         }
+    }
+
+    /// Tracks a node in the view of the cluster, and in that of its group if it has one.
+    fn watch(&self, view: &Arc<View>, at: NodeAddrs, watchers: &mut JoinSet<()>) {
+        let (cluster, node) = (&self.cluster, node_of(&at));
+        let mut spawn = |watched| watchers.spawn(watch(Arc::clone(cluster), watched, self.pen.clock()));
+        let group = view
+            .group_of(node)
+            .zip(cluster.groups().iter().find(|it| it.contains(node)));
+        if let Some((roles, group)) = group {
+            let index = node.index() - roles.nodes[0].index();
+            spawn(Watched {
+                at: group.addrs[index],
+                driver: group.driver,
+                view: Arc::clone(&roles.view),
+                index,
+                log: Some(Arc::clone(&self.log)),
+            });
+        }
+        spawn(Watched {
+            at,
+            driver: cluster.with_clients().contains(&at).then(|| cluster.driver()),
+            view: Arc::clone(view),
+            index: node.index(),
+            log: group.is_none().then(|| Arc::clone(&self.log)),
+        });
     }
 
     /// The progress line of a slow start. It names a process that has exited, which is the likely cause.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
 use splitbrain_reports::results::{Condition, NemesisEvent};
 
 use crate::config::profile::Profile;
@@ -34,13 +34,14 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
     let is_claimed = system.has_election_safety()
         && test.control.is_none()
         && !has(FaultKind::CorruptFile)
-        && !has(FaultKind::Traitor);
+        && !has(FaultKind::Traitor)
+        && !test.schedule.events.iter().any(|it| it.variant.erases_data());
     // A sole voter can report its election before that is durable, and a new member starts without a term. The action of a system
     // file may replace a member.
     let may_replace = has(FaultKind::Membership) || has(FaultKind::Action) && profile.erases_members;
     let is_durable = test.layout().voters > 1 && !may_replace;
     find(
-        nemesis,
+        &test.without_other_groups(nemesis),
         properties.era,
         is_claimed,
         is_durable,
@@ -54,7 +55,7 @@ pub(crate) fn condition(test: &Test, nemesis: &[NemesisEvent]) -> Option<Conditi
         .ok()
         .filter(|system| system.has_election_safety() && !Profile::of(*system).has_known_terms)?;
     let has_term = |event: &NemesisEvent| matches!(event, NemesisEvent::Node { role, term: 1.., .. } if role == "leader");
-    let problem = (!nemesis.iter().any(has_term))
+    let problem = (!test.without_other_groups(nemesis).iter().any(has_term))
         .then(|| "no leader reported a term, so election safety is untested".to_owned());
     let advice = || "correct `term` of `status` in [client], or remove `election-safety`".to_owned();
     Some(super::evidence::condition(
@@ -72,16 +73,18 @@ fn find(
     is_durable: bool,
     erases_members: bool,
 ) -> Vec<Irregularity> {
-    // Each membership fault may erase each of its nodes once, which then reports an earlier term.
+    // Each membership fault or wipe may erase each of its nodes once, which then reports an earlier term.
     let mut erased: Vec<&String> = Vec::new();
     let mut leaders = BTreeMap::<u64, &String>::new();
     // The highest term of each node as a leader, and in any settled role.
     let mut highest = BTreeMap::<&String, (u64, u64)>::new();
     let (mut shared, mut forgotten, mut decreased) = (None, None, None);
     for event in nemesis {
-        if let NemesisEvent::Start { kind, nodes, .. } = event
-            && erases_members
-            && kind == FaultKind::Membership.name()
+        if let NemesisEvent::Start {
+            kind, variant, nodes, ..
+        } = event
+            && (erases_members && kind == FaultKind::Membership.name()
+                || FaultVariant::named(FaultKind::Kill, variant).is_some_and(FaultVariant::erases_data))
         {
             erased.extend(nodes);
         }

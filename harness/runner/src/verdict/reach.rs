@@ -8,7 +8,7 @@ use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::grudge::CutShape;
 use splitbrain_nemesis::node::{Node, names};
-use splitbrain_nemesis::schedule::{FaultKind, FileOp};
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, FileOp, Request, Scope};
 use splitbrain_reports::results::{Condition, FaultRecord};
 use splitbrain_service::wire::ErrorCode;
 
@@ -45,7 +45,13 @@ fn is_of_disks(fault: &FaultRecord) -> bool {
 }
 
 fn cuts_clients(fault: &FaultRecord) -> bool {
-    fault.kind == FaultKind::Cut.name() && fault.variant == CutShape::Clients.name()
+    variant(fault).is_some_and(|it| {
+        it.unscoped() == FaultVariant::Cut(CutShape::Clients) || matches!(it.scope(), Some(Scope::Clients(_)))
+    })
+}
+
+fn variant(fault: &FaultRecord) -> Option<FaultVariant> {
+    FaultVariant::named(fault.kind.parse().ok()?, &fault.variant)
 }
 
 /// The distinct nodes that these faults targeted.
@@ -181,10 +187,19 @@ impl Observed<'_> {
     /// Each injected type needs one fault with an effect.
     fn reached(&self, faults: &[FaultRecord]) -> Condition {
         // The links of the clients, and each command of an existing cluster, are tested by no other variant.
+        // So is a scope that the user requested, and the loss of a node's data.
+        let requests = Request::split(&self.test.nemesis, &self.test.fault_variants);
+        let is_requested = |scope: &Scope| requests.iter().any(|it| it.scope == Some(*scope));
         let type_of = |fault: &FaultRecord| {
-            let is_distinct =
-                cuts_clients(fault) || self.test.is_external() && fault.kind == FaultKind::Action.name();
-            (fault.kind.clone(), is_distinct.then(|| fault.variant.clone()))
+            let is_action = self.test.is_external() && fault.kind == FaultKind::Action.name();
+            let scope = variant(fault).and_then(FaultVariant::scope);
+            let erases_data = variant(fault).is_some_and(FaultVariant::erases_data);
+            let distinction = (cuts_clients(fault), erases_data, scope.filter(is_requested));
+            (
+                fault.kind.clone(),
+                is_action.then(|| fault.variant.clone()),
+                distinction,
+            )
         };
         let effective = faults
             .iter()
@@ -192,9 +207,11 @@ impl Observed<'_> {
         let mut seen = BTreeSet::from_iter(effective.map(type_of));
         let idle = Vec::from_iter(faults.iter().filter(|it| seen.insert(type_of(it))));
         let problem = |fault: &&FaultRecord| {
+            let scope = variant(fault).and_then(FaultVariant::scope);
             Some(format!(
-                "{} had no effect, because {}",
+                "{}{} had no effect, because {}",
                 fault.kind,
+                scope.map_or_else(String::new, |scope| format!("@{scope}")),
                 fault.no_effect.as_ref()?
             ))
         };

@@ -17,6 +17,7 @@ mod findings;
 mod finish;
 mod generator;
 mod governor;
+mod groups;
 mod loads;
 mod observed;
 mod omitted;
@@ -60,7 +61,7 @@ use crate::failure::{Failure, Result};
 use crate::options::TestOptions;
 use crate::output;
 use crate::store::{self, new_entry};
-use crate::time_scale::TimeScale;
+use crate::time_scale::{Failover, TimeScale};
 use crate::units::Span;
 use crate::utc::Utc;
 
@@ -240,7 +241,20 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         ..settings
     })?;
     crate::system_files::warn_of_inline_key(&test);
-    let scale = TimeScale::of(&test)?;
+    let mut scale = TimeScale::of(&test)?;
+    let groups = groups::Groups::new(test.clone(), &field, catalog::faults(&options.nemesis)?.variants)?;
+    let is_scoped = groups.as_ref().is_some_and(groups::Groups::is_exclusive);
+    if is_scoped && (options.crash_points || !options.strategy.is_empty()) {
+        return Err(Failure::Usage(
+            "--strategy and --crash-points choose their own faults; omit them, or the scopes in --nemesis"
+                .to_owned(),
+        ));
+    }
+    if is_scoped {
+        // Measuring a failover would inject a fault outside the scopes.
+        scale.failover = Failover::Never;
+    }
+    let groups = groups.filter(|_| !options.crash_points && options.strategy.is_empty());
     // Maelstrom programs fail over within a second or two, and the results of a test suite count only at speed 1.
     let is_server = system
         .spec()
@@ -285,6 +299,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         arguments,
         simulated,
         turns,
+        groups,
         seed,
         pacing: Pacing::new(scale, &field),
         governor,
@@ -333,7 +348,9 @@ pub(crate) fn check(system: &dyn System, faults: &[String], budget: Span) -> Res
         .find(|kind| !config::default_faults::suits(**kind, system) && !corruptions.enables(**kind));
     let problem = match unsuited {
         _ if budget.0.is_zero() => "the budget must be more than 0".to_owned(),
-        _ if !faults.variants.iter().all(|variant| variant.corrupts_minority()) => {
+        _ if !faults.variants.iter().all(|variant| variant.corrupts_minority())
+            && !faults.variants.iter().any(groups::is_exclusive) =>
+        {
             "hunt takes fault types and chooses their variants itself; write kill, not kill:one".to_owned()
         }
         Some(kind) => {

@@ -175,6 +175,17 @@ impl Setup {
             // They are the groups of the file.
             return None;
         }
+        if voters != self.voters()
+            && self
+                .test
+                .schedule
+                .events
+                .iter()
+                .any(|fault| fault.variant.scope().is_some())
+        {
+            // The nodes of the other groups would get other names.
+            return None;
+        }
         let mut setup = self.clone();
         let count = u16::try_from(voters + observers).ok()?;
         setup.test.nodes = crate::test_file::node_names(count.into(), self.test.first_node());

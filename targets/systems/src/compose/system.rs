@@ -138,6 +138,9 @@ impl Project {
             let added = self.add_node(&mut file, node, &nodes, has_driver);
             added.map_err(|error| format!("service {}: {error}", node.service))?;
         }
+        if let ([service], false) = (&with_clients[..], file.groups.is_empty()) {
+            file.name_main_group(&service.replace('.', "_"));
+        }
         file.validate().map_err(|error| {
             match error
                 .path

@@ -31,6 +31,11 @@ pub(super) fn check_plain_name(name: &str, path: &[&str]) -> Checked {
     check_name(name, path, is_plain, "lowercase letters, digits and hyphens")
 }
 
+pub(super) fn check_group_name(name: &str) -> Checked {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+    check_name(name, &[], is_allowed, "letters, digits, `_` and `-`")
+}
+
 impl SystemSpec {
     /// Completes and checks a description that was just read.
     pub(super) fn validate_managed(&mut self) -> Checked {
@@ -197,46 +202,12 @@ impl SystemSpec {
         )?;
         let message = "the file has processes; move `after-start` into the `command` of a [[setup]] table";
         require(self.after_start.is_empty(), &["after-start"], message)?;
-        let runs = |group: Option<&String>| {
-            self.processes
-                .iter()
-                .any(|process| process.group.as_ref() == group)
-        };
         require(
-            runs(None),
+            self.processes.iter().any(|process| process.group.is_none()),
             &["process"],
             "the nodes with clients run nothing; add a [[process]] without `group`",
         )?;
-        for (index, group) in self.groups.iter().enumerate() {
-            let path = ["group", &index.to_string(), "name"];
-            let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
-            check_name(&group.name, &path, is_allowed, "letters, digits, `_` and `-`")?;
-            let is_first = self.groups[..index].iter().all(|other| other.name != group.name);
-            require(is_first, &path, "two groups have this name; rename one")?;
-            require(
-                runs(Some(&group.name)),
-                &path,
-                "the group runs nothing; add a [[process]] with this `group`",
-            )?;
-        }
-        let processes = self.processes.iter().map(|process| &process.group).collect();
-        let files = self.files.iter().map(|file| &file.group).collect();
-        let setup: Vec<&Option<String>> = self.setup.iter().map(|setup| &setup.group).collect();
-        let containers = self.containers.iter().map(|container| &container.group).collect();
-        for (key, groups) in [
-            ("process", processes),
-            ("files", files),
-            ("setup", setup),
-            ("container", containers),
-        ] {
-            for (index, name) in groups.into_iter().enumerate() {
-                let exists = name
-                    .as_ref()
-                    .is_none_or(|name| self.groups.iter().any(|group| group.name == *name));
-                let message = "no group has this name; add a [[group]] with this `name` and a `count`";
-                require(exists, &[key, &index.to_string(), "group"], message)?;
-            }
-        }
+        self.check_groups()?;
         for (index, Process { ready, .. }) in self.processes.iter().enumerate() {
             let path = ["process", &index.to_string(), "ready"];
             require(

@@ -215,11 +215,11 @@ impl SystemSpec {
     pub(super) fn container(
         &self,
         host: &Host,
-        group: Option<&String>,
+        group: Option<&str>,
     ) -> Result<Option<Container>, SettingError> {
         for (index, container) in self.containers.iter().enumerate() {
             let renderer = self.renderer(host, "container", index);
-            if container.group.as_ref() == group && renderer.holds(container.condition.as_ref())? {
+            if container.group.as_deref() == group && renderer.holds(container.condition.as_ref())? {
                 return renderer.container(container.clone()).map(Some);
             }
         }

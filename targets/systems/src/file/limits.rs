@@ -36,6 +36,21 @@ impl SystemSpec {
         Ok(())
     }
 
+    /// Adopts the limits that the servers of an included system have with these options.
+    pub(super) fn inherit_limits(&mut self, included: &Self, group: &str, options: &Strings) {
+        for (text, settings) in included.limits("", options) {
+            let advice = match settings.join(", ") {
+                none if none.is_empty() => none,
+                settings => format!("; to remove this limit, set {settings} in the `options` of the group"),
+            };
+            self.limits.push(Setting {
+                text: format!("in {group}, {text}{advice}"),
+                options: Strings::default(),
+                workloads: Vec::new(),
+            });
+        }
+    }
+
     /// The limits of a run with this workload and these options. Each has its text, and the `NAME=VALUE` settings that
     /// would remove it.
     #[must_use]

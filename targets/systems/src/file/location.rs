@@ -1,5 +1,6 @@
 //! The line of a system file that an error refers to.
 
+use serde::Deserialize as _;
 use splitbrain_drivers::settings::SettingError;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -11,14 +12,32 @@ use crate::input_file::{self, CONFIG_MIB_MAX};
 const QUOTED_CHARS_MAX: usize = 70;
 
 /// Parses TOML. `[[file]]` tables become `files`, because stored copies use the key `file` for their own path.
-pub(super) fn parse(text: &str) -> Result<Spanned<DeTable<'_>>, toml::de::Error> {
+fn parse(text: &str) -> Result<Spanned<DeTable<'_>>, toml::de::Error> {
     let mut table = DeTable::parse(text)?;
-    let fields = table.get_mut();
-    if fields.get("file").is_some_and(|value| !value.get_ref().is_str()) && !fields.contains_key("files") {
-        let (key, value) = fields.remove_entry("file").expect("it was just found");
-        fields.insert(Spanned::new(key.span(), "files".into()), value);
+    if table
+        .get_ref()
+        .get("file")
+        .is_some_and(|value| !value.get_ref().is_str())
+    {
+        rename(table.get_mut(), "file", "files");
     }
     Ok(table)
+}
+
+/// Renames a key, unless the new one exists.
+fn rename(table: &mut DeTable<'_>, old: &str, new: &'static str) {
+    if !table.contains_key(new)
+        && let Some((key, value)) = table.remove_entry(old)
+    {
+        table.insert(Spanned::new(key.span(), new.into()), value);
+    }
+}
+
+/// Reads the keys of a file. `[[group]]` tables become `group-tables`, because `group` has only their released keys.
+pub(super) fn deserialize(text: &str) -> Result<SystemSpec, toml::de::Error> {
+    let mut table = parse(text)?;
+    rename(table.get_mut(), "group", "group-tables");
+    SystemSpec::deserialize(toml::Deserializer::from(table))
 }
 
 /// The line of the value that an error refers to, or else of the nearest table that exists.

@@ -8,6 +8,8 @@ mod certificates;
 mod check;
 mod containers;
 mod external;
+mod group_plan;
+mod groups;
 mod limits;
 mod location;
 mod maelstrom;
@@ -29,6 +31,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 use splitbrain_drivers::settings::{Host, SettingError};
 
 pub use actions::FileAction;
@@ -37,6 +40,7 @@ pub use containers::{CONDITIONS, Container, ENGINE_SOCKETS, Volume};
 pub(crate) use containers::{dependency_cycle, is_name};
 use external::FileFault;
 pub use external::{Address, FaultTasks, Injection, Placement};
+pub use group_plan::{FORMED, GroupPlan};
 pub use maelstrom::{LatencyDistribution, Maelstrom, Topology};
 pub use membership::MemberCommands;
 use membership::Membership;
@@ -163,9 +167,12 @@ pub struct SystemSpec {
     /// Commands that must succeed.
     #[serde(rename = "test", default, skip_serializing_if = "Vec::is_empty")]
     pub tests: Vec<TestCommand>,
-    /// Additional nodes, which have no clients.
+    /// The groups without clients, including those of the systems that they run.
     #[serde(rename = "group", default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<Group>,
+    /// The `[[group]]` tables as they were written, if they have keys that [`Group`] lacks.
+    #[serde(rename = "group-tables", default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) group_tables: Vec<groups::GroupTable>,
     /// The processes of each node, in the order in which they start.
     #[serde(rename = "process", default, skip_serializing_if = "Vec::is_empty")]
     pub processes: Vec<Process>,
@@ -263,9 +270,7 @@ impl SystemSpec {
     pub(crate) fn from_json(keys: &serde_json::Map<String, Value>) -> Result<Self, String> {
         // Through TOML, so that the deserializer is compiled only once.
         let text = toml::to_string(keys).map_err(|_| "a key has no value; give it one, or remove it")?;
-        let parsed =
-            location::parse(&text).and_then(|table| Self::deserialize(toml::Deserializer::from(table)));
-        parsed.map_err(|error| error.to_string().trim_end().replace('\n', " "))
+        location::deserialize(&text).map_err(|error| error.to_string().trim_end().replace('\n', " "))
     }
 
     /// The text of an equivalent file, which works from any directory.
@@ -294,6 +299,18 @@ impl SystemSpec {
     #[must_use]
     pub fn has_server(&self) -> bool {
         self.server.is_some()
+    }
+
+    /// The directory in the cache for the packages of `install`, if it lists valid ones.
+    #[must_use]
+    pub fn package_directory(&self) -> Option<PathBuf> {
+        let packages = self.install.as_ref()?.packages().ok()?.concat();
+        let hash = Sha256::digest(packages.join("\n"));
+        let first = packages
+            .first()?
+            .replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "-");
+        let hash = u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]);
+        Some(crate::cache().join(format!("{first:.60}-{hash:08x}")))
     }
 
     /// Whether the file defines a workload with a program of its own.

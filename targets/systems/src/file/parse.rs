@@ -1,10 +1,9 @@
 //! Parsing a system file, and checking that its keys and options are consistent.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use serde::Deserialize as _;
 use splitbrain_drivers::settings::{Host, SettingError};
 
 use super::check::require;
@@ -18,11 +17,23 @@ impl SystemSpec {
     /// # Errors
     /// If it cannot be read, or is invalid.
     pub fn read(path: &Path) -> Result<Self, SystemFileError> {
+        Self::read_within(path, &[])
+    }
+
+    /// The same for a file that these `parents` include, each the next.
+    pub(super) fn read_within(path: &Path, parents: &[PathBuf]) -> Result<Self, SystemFileError> {
         let path = fs::canonicalize(path)?;
-        let mut read = Self::parse(&input_file::read(&path, CONFIG_MIB_MAX)?)?;
-        read.folder = path.parent().unwrap_or(Path::new("/")).join(&read.folder);
-        read.file = path;
-        Ok(read)
+        let files = [parents, std::slice::from_ref(&path)].concat();
+        if let Some(first) = parents.iter().position(|parent| *parent == path) {
+            let names = files[first..]
+                .iter()
+                .map(|it| it.file_name().unwrap_or_default().to_string_lossy());
+            return Err(SystemFileError::Wrong(format!(
+                "the files include each other: {}; remove one `system`",
+                Vec::from_iter(names).join(" -> ")
+            )));
+        }
+        Self::parse_within(&input_file::read(&path, CONFIG_MIB_MAX)?, &files)
     }
 
     /// Parses the text of a file.
@@ -30,15 +41,24 @@ impl SystemSpec {
     /// # Errors
     /// If it is invalid.
     pub fn parse(text: &str) -> Result<Self, SystemFileError> {
-        let with_input = |mut error: toml::de::Error| {
+        Self::parse_within(text, &[])
+    }
+
+    /// The same for the text of the last of these `files`, if there are any.
+    fn parse_within(text: &str, files: &[PathBuf]) -> Result<Self, SystemFileError> {
+        let mut parsed = location::deserialize(text).map_err(|mut error| {
             error.set_input(Some(text));
             error
-        };
-        let table = location::parse(text).map_err(with_input)?;
-        let mut parsed = Self::deserialize(toml::Deserializer::from(table)).map_err(with_input)?;
-        parsed
-            .validate()
+        })?;
+        let path = files.last();
+        let dir = path.map(|path| path.parent().unwrap_or(Path::new("/")).join(&parsed.folder));
+        let checked = parsed.include_systems(dir.as_ref().unwrap_or(&parsed.folder.clone()), files);
+        checked
+            .and_then(|()| parsed.validate())
             .map_err(|error| SystemFileError::Wrong(location::describe(text, &error)))?;
+        if let Some((path, dir)) = path.zip(dir) {
+            (parsed.file, parsed.folder) = (path.clone(), dir);
+        }
         Ok(parsed)
     }
 
@@ -49,6 +69,7 @@ impl SystemSpec {
         if let Some(base) = version.and_then(|version| name.strip_suffix(&format!("@{version}"))) {
             base.clone_into(&mut self.name);
         }
+        self.normalize_groups()?;
         if let Some(workload) = self.workload.clone() {
             workload.complete(self)?;
         }

@@ -7,11 +7,12 @@ use std::path::{Component, Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use splitbrain_consensus::NodeId;
-use splitbrain_drivers::settings::{ALIASES, Host, Hosts, SettingError, Settings, Table};
+use splitbrain_drivers::settings::{Host, Hosts, SettingError, Settings, Table};
 use splitbrain_drivers::template::Variables;
 use splitbrain_drivers::{Configured, Driver};
 
 use super::containers::resolve_dependencies;
+use super::group_plan::{FOREIGN, Members, Rendered};
 use super::membership::{ALL_NODES, set_generation};
 use super::{Certificates, Container, Install, Phase, Placement, Ready, SystemSpec, When};
 
@@ -247,58 +248,20 @@ impl SystemSpec {
         site: &Site<'_>,
         cluster: Cluster<'_>,
     ) -> Result<Plan, SettingError> {
-        let (mut hosts, groups) = self.hosts(site, cluster)?;
+        let groups = self.members(site.nodes + cluster.spares);
+        let Rendered {
+            hosts,
+            nodes,
+            after_start,
+            ..
+        } = self.render_nodes(site, cluster, &groups)?;
         self.workload_nodes(0, site.options)?;
-        let (mut nodes, mut after_start, mut version) = (Vec::new(), Vec::new(), None);
-        if !self.processes.is_empty() {
-            for (host, group) in hosts.0.iter_mut().zip(&groups) {
-                self.log_paths(host)?;
-                let container = self.container(host, *group)?;
-                if let Some(Container {
-                    hostname, aliases, ..
-                }) = &container
-                {
-                    host.variables.set(
-                        ALIASES,
-                        &json!([std::slice::from_ref(hostname), aliases].concat()),
-                    );
-                }
-                nodes.push(self.node_plan(host, *group, (site.data)(host.id), container)?);
-            }
-            resolve_dependencies(&mut nodes)?;
-            for (index, setup) in self
-                .setup
-                .iter()
-                .enumerate()
-                .filter(|(_, setup)| setup.when == When::AfterStart)
-            {
-                for (host, _) in hosts
-                    .0
-                    .iter()
-                    .zip(&groups)
-                    .filter(|(host, group)| **group == setup.group.as_ref() && !host.is_spare())
-                {
-                    let renderer = self.renderer(host, "setup", index);
-                    if renderer.holds(setup.condition.as_ref())? {
-                        after_start.push(renderer.placed(setup.on_node).task(
-                            "command",
-                            &setup.command,
-                            setup.retry,
-                        )?);
-                        if !setup.each_node {
-                            break;
-                        }
-                    }
-                }
-            }
-            if !self.version_command.is_empty() {
-                version = Some(self.top_level(&hosts.0[0]).placed(false).task(
-                    "version-command",
-                    &self.version_command,
-                    false,
-                )?);
-            }
-        }
+        let mut nodes = Vec::from_iter(nodes.into_values());
+        resolve_dependencies(&mut nodes)?;
+        let has_version = !self.processes.is_empty() && !self.version_command.is_empty();
+        let renderer = self.top_level(&hosts.0[0]).placed(false);
+        let version = has_version.then(|| renderer.task("version-command", &self.version_command, false));
+        let version = version.transpose()?;
         let no_client = Map::new();
         let settings = Settings {
             table: Table::client(
@@ -369,26 +332,27 @@ impl SystemSpec {
         Ok(variables)
     }
 
-    /// All nodes, and the group of each.
-    fn hosts(
+    /// All nodes, given the group of each. An included system numbers only its own nodes in `id`.
+    pub(super) fn hosts(
         &self,
         site: &Site<'_>,
         cluster: Cluster<'_>,
-    ) -> Result<(Hosts, Vec<Option<&String>>), SettingError> {
-        let mut groups = vec![None; (site.nodes + cluster.spares).into()];
-        for faults in [true, false] {
-            for group in self.groups.iter().filter(|group| group.faults == faults) {
-                groups.extend(vec![Some(&group.name); group.count.into()]);
-            }
-        }
+        groups: &Members<'_>,
+    ) -> Result<Hosts, SettingError> {
         let ids = || (1..).map(NodeId).zip(groups.iter().copied());
-        let mut members: BTreeMap<Option<&String>, Vec<Value>> = BTreeMap::new();
+        let mut members: BTreeMap<Option<&str>, Vec<Value>> = BTreeMap::new();
+        let mut number: u16 = 0;
         for (id, group) in ids() {
             let members = members.entry(group).or_default();
-            members.push(json!({
-                "name": id.to_string(), "ip": (cluster.ip)(id).to_string(), "id": id.0, "index": members.len(),
+            number += u16::from(group != Some(FOREIGN));
+            let mut node = json!({
+                "name": id.to_string(), "ip": (cluster.ip)(id).to_string(), "id": number, "index": members.len(),
                 "data": (site.data)(id).to_string_lossy(),
-            }));
+            });
+            if let Some(port) = group.and_then(|name| self.group_port(name)) {
+                node["port"] = port.into();
+            }
+            members.push(node);
             if let (Some((host, port, _)), Some(node)) =
                 (cluster.external(&self.addresses, id), members.last_mut())
             {
@@ -398,7 +362,11 @@ impl SystemSpec {
         let mut common = self.common_variables(site, cluster)?;
         let named = members
             .iter()
-            .filter_map(|(group, nodes)| Some(((*group)?.clone(), json!(nodes))));
+            .filter_map(|(group, nodes)| Some((group.filter(|it| *it != FOREIGN)?.to_owned(), json!(nodes))))
+            .chain(
+                self.group_table(self.main_group())
+                    .map(|table| (table.name.clone(), json!(members[&None]))),
+            );
         common.set("groups", &named.collect::<Map<_, _>>().into());
         common.set("nodes", &json!(members[&None][..site.nodes.into()]));
         let has_membership = self.membership.is_some();
@@ -414,8 +382,9 @@ impl SystemSpec {
         let voters = self.observers.then(|| site.nodes - cluster.observers);
         let mut hosts = Vec::new();
         for (id, group) in ids() {
-            let (own, mut peers): (Vec<&Value>, Vec<&Value>) =
-                members[&group].iter().partition(|node| node["id"] == id.0);
+            let (own, mut peers): (Vec<&Value>, Vec<&Value>) = members[&group]
+                .iter()
+                .partition(|node| node["name"] == id.to_string());
             peers.retain(|peer| !peer["id"].as_u64().is_some_and(|id| is_spare(id as u16)));
             let mut variables = common.clone();
             for (name, field) in NODE_FIELDS {
@@ -426,7 +395,7 @@ impl SystemSpec {
                 // Spare nodes vote, and are never combined with observers.
                 let voters = voters + cluster.spares;
                 variables.set("voters", &voters.into());
-                variables.set("observer", &(id.0 > voters).into());
+                variables.set("observer", &(own[0]["id"].as_u64() > Some(voters.into())).into());
             }
             // Released files may have an option of this name.
             if !self.options.contains_key("certs") {
@@ -460,20 +429,20 @@ impl SystemSpec {
             host.env = self.top_level(&host).env(&self.env)?;
             hosts.push(host);
         }
-        Ok((Hosts(hosts), groups))
+        Ok(Hosts(hosts))
     }
 
     pub(super) fn node_plan(
         &self,
         host: &Host,
-        group: Option<&String>,
+        group: Option<&str>,
         data: PathBuf,
         container: Option<Container>,
     ) -> Result<NodePlan, SettingError> {
         let (mut files, mut before_start, mut processes) = (Vec::new(), Vec::new(), Vec::new());
         for (index, file) in self.files.iter().enumerate() {
             let renderer = self.renderer(host, "files", index);
-            if file.group.as_ref() == group && renderer.holds(file.condition.as_ref())? {
+            if file.group.as_deref() == group && renderer.holds(file.condition.as_ref())? {
                 let path = data.join(renderer.text(&["path"], &file.path)?);
                 let is_within =
                     |rest: &Path| rest.components().all(|part| matches!(part, Component::Normal(_)));
@@ -491,13 +460,13 @@ impl SystemSpec {
             .filter(|(_, setup)| setup.when == When::BeforeStart)
         {
             let renderer = self.renderer(host, "setup", index);
-            if setup.group.as_ref() == group && renderer.holds(setup.condition.as_ref())? {
+            if setup.group.as_deref() == group && renderer.holds(setup.condition.as_ref())? {
                 before_start.push(renderer.task("command", &setup.command, setup.retry)?);
             }
         }
         for (index, process) in self.processes.iter().enumerate() {
             let (renderer, ready) = (self.renderer(host, "process", index), &process.ready);
-            if process.group.as_ref() != group || !renderer.holds(process.condition.as_ref())? {
+            if process.group.as_deref() != group || !renderer.holds(process.condition.as_ref())? {
                 continue;
             }
             let mut task = match container.is_some() && process.command.is_empty() {

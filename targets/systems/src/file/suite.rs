@@ -112,7 +112,8 @@ impl SystemSpec {
         if !self.has_containers() {
             return;
         }
-        let groups = self.groups.iter().map(|group| Some(group.name.clone()));
+        let own = self.groups.iter().filter(|group| !self.is_included(&group.name));
+        let groups = Vec::from_iter(own.map(|group| Some(group.name.clone())));
         for group in [None].into_iter().chain(groups) {
             if !self.processes.iter().any(|process| process.group == group) {
                 let command = if group.is_none() {
@@ -133,7 +134,7 @@ impl SystemSpec {
     pub(super) fn test_tasks(
         &self,
         hosts: &Hosts,
-        groups: &[Option<&String>],
+        groups: &[Option<&str>],
     ) -> Result<Vec<(Phase, Task)>, SettingError> {
         let mut tasks = Vec::new();
         for (index, test) in self.tests.iter().enumerate() {
@@ -149,7 +150,7 @@ impl SystemSpec {
                 .0
                 .iter()
                 .zip(groups)
-                .filter(|(_, group)| **group == test.group.as_ref())
+                .filter(|(_, group)| **group == test.group.as_deref())
             {
                 let renderer = self.renderer(host, "test", index);
                 if !renderer.holds(test.condition.as_ref())? || tasks.len() > before && !test.each_node {

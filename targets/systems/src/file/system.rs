@@ -148,7 +148,7 @@ fn complete(
         workloads,
         actions: match spec.is_external() {
             true => spec.fault_actions(),
-            false => spec.all_actions(driver),
+            false => spec.all_actions(&sample.driver),
         },
         plain: driver,
         sample: Box::leak(Box::new(sample)),
@@ -368,7 +368,13 @@ impl Program for Registered {
     }
 
     fn missing(&self, program: Option<&Path>) -> Option<Missing> {
-        if let Some(missing) = self.spec.missing(&with_program(program)) {
+        let of_included = || {
+            self.spec
+                .included()
+                .into_iter()
+                .find_map(|spec| spec.missing(&[]))
+        };
+        if let Some(missing) = self.spec.missing(&with_program(program)).or_else(of_included) {
             return Some(missing);
         }
         if self.prefix.as_ref().is_some_and(|prefix| !prefix.exists()) {

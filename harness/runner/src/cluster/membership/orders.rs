@@ -144,17 +144,17 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
     Ok(None)
 }
 
-/// Empties a directory durably, so that no power failure brings back the old member.
-fn erase(directory: &Path) -> io::Result<()> {
+/// Empties a directory durably, so that no power failure brings back the old data. Returns the number of its entries.
+pub(in crate::cluster) fn erase(directory: &Path) -> io::Result<usize> {
     fs::create_dir_all(directory)?;
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
+    let entries = fs::read_dir(directory)?.collect::<io::Result<Vec<_>>>()?;
+    for entry in &entries {
         match entry.file_type()?.is_dir() {
             true => fs::remove_dir_all(entry.path())?,
             false => fs::remove_file(entry.path())?,
         }
     }
-    File::open(directory)?.sync_all()
+    File::open(directory)?.sync_all().map(|()| entries.len())
 }
 
 /// Makes the files of a new member as durable as on a machine that was provisioned before it joined.

@@ -19,6 +19,7 @@ use splitbrain_systems::{CLIENT_PORT, Clocks, NodeAddrs, NodeSpec, Plan, Site, S
 use super::{Cluster, DISKS};
 use crate::cluster::clocks::{self, CLOCKS};
 use crate::cluster::deployment::{Deployment, Kind};
+use crate::cluster::groups::Group;
 use crate::cluster::{
     certificates, container, exec, host_names, maelstrom, membership, reach, sdk, supervisor,
 };
@@ -28,7 +29,6 @@ use crate::config::profile::Profile;
 use crate::config::test_file::Test;
 use crate::config::upgrade::{check_differs, check_programs, upgraded};
 use crate::failure::{Failure, Result, host};
-use crate::fetch;
 use crate::store::RunFolder;
 
 /// The running program, even if its file has been replaced.
@@ -132,9 +132,21 @@ impl Builder<'_> {
 
     /// Renders the templates of a system file for this run.
     fn plan(&self, spec: &SystemSpec, test: &Test) -> Result<Plan> {
-        let prefix = fetch::packages::prefix(spec);
+        self.at_site(spec, test, |site| render(spec, test, site))
+    }
+
+    /// The groups without clients.
+    fn groups(&self, spec: &SystemSpec) -> Result<Vec<Group>> {
+        let plans = self.at_site(spec, self.test, |site| spec.group_plans(&site, true));
+        let plans = plans.map_err(|error| Failure::Usage(spec.explain(&error)))?;
+        let group = |plan| Group::new(self.test, plan, self.run.path());
+        plans.into_iter().skip(1).map(group).collect()
+    }
+
+    fn at_site<T>(&self, spec: &SystemSpec, test: &Test, render: impl FnOnce(Site<'_>) -> T) -> T {
+        let prefix = spec.package_directory();
         let site = Site {
-            nodes: 0,
+            nodes: test.layout().voters as u16,
             options: &Vec::from_iter(test.options.clone()),
             seed: test.seed,
             ip: |id| address(Node(id.0)).into(),
@@ -142,7 +154,7 @@ impl Builder<'_> {
             logs: self.run.path(),
             prefix: prefix.as_deref(),
         };
-        render(spec, test, site)
+        render(site)
     }
 
     /// Returns the cluster with only its network and addresses.
@@ -156,6 +168,12 @@ impl Builder<'_> {
             nodes.map_err(|error| Failure::Usage(spec.explain(&error)))
         });
         let network = network.with_workloads(workloads?.into_iter().map(Node).collect());
+        let mut network = network.with_groups(test.fault_groups()?);
+        // Only network faults depend on the traffic, and a run without them needs no iptables.
+        if network.groups().len() > 1 && test.nemesis.iter().any(|kind| kind.strikes_the_network()) {
+            let counted = network.count_packets();
+            counted.map_err(|error| host("counting the packets between the groups", &error))?;
+        }
         if test.delays_packets() {
             network
                 .set_latency(test.delay())
@@ -214,6 +232,7 @@ impl Builder<'_> {
                     .map_err(unprepared)?;
             }
         }
+        cluster.groups = self.groups(spec)?;
         cluster.set_up = (!plan.nodes.is_empty()).then_some(plan.after_start);
         let port = match cluster.set_up {
             Some(_) => plan.driver.port(),
@@ -300,18 +319,6 @@ impl Builder<'_> {
         Ok(command)
     }
 
-    /// The files that `logs` names for a node.
-    fn log_paths(&self, cluster: &Cluster, node: Node) -> Result<Vec<PathBuf>> {
-        let host = cluster.hosts().and_then(|hosts| hosts.0.get(node.index()));
-        let logs = self
-            .test
-            .spec()
-            .zip(host)
-            .map(|(spec, host)| spec.log_paths(host));
-        let logs = logs.transpose().map_err(|error| Failure::Usage(error.message))?;
-        Ok(logs.unwrap_or_default())
-    }
-
     fn process(&self, cluster: &Cluster, node: Node, mount: Option<&Mount>) -> Result<NodeProcess> {
         let (test, name, namespace) = (self.test, node.to_string(), cluster.network.namespace(node));
         let logs = LogFiles {
@@ -319,7 +326,7 @@ impl Builder<'_> {
             stderr: self.run.node(&name).join("stderr.log"),
         };
         let (is_supervised, plan) = (cluster.set_up.is_some(), cluster.plans.get(node.index()));
-        let other_logs = self.log_paths(cluster, node)?;
+        let other_logs = cluster.log_paths(node)?;
         let data = self
             .corruptible
             .contains(&node)

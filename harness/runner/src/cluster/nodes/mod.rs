@@ -18,9 +18,10 @@ use splitbrain_nemesis::process::{Death, NodeProcesses, NodeState, Nodes as _, R
 use splitbrain_systems::{NodeAddrs, NodePlan, Phase, System, SystemSpec, Task};
 
 use super::deployment::{Deployment, Kind};
+use super::groups::Group;
 use super::{container, restarts, supervisor};
 use crate::config::profile::Profile;
-use crate::failure::{Result, host};
+use crate::failure::{Failure, Result, host};
 pub(super) use managed::{MANAGED, render};
 
 /// Where fault-injecting disks are mounted. It is in the sandbox's own `/run`, so the host does not see them.
@@ -47,6 +48,8 @@ pub(crate) struct Cluster {
     /// The plans of the supervised nodes, and the test commands.
     plans: Vec<NodePlan>,
     tests: Vec<(Phase, Task)>,
+    /// The groups without clients.
+    groups: Vec<Group>,
     /// How many nodes the driver talks to. The others belong to groups of a system file.
     with_clients: usize,
     /// The FUSE disks, each with the directory to which its contents are copied at the end.
@@ -82,6 +85,7 @@ impl Cluster {
             versions: Vec::new(),
             plans: Vec::new(),
             tests: Vec::new(),
+            groups: Vec::new(),
             with_clients: addrs.len(),
             disks: Mutex::default(),
             data: Vec::new(),
@@ -263,16 +267,51 @@ impl Cluster {
         }
     }
 
-    /// The name of a node, with its host name if that differs.
+    /// The name of a node, with its host name if that differs, or else with its group if it has no clients.
     pub(crate) fn label(&self, node: Node) -> String {
-        match self
+        let plan = self
             .plans
             .get(node.index())
-            .filter(|plan| plan.hostname() != plan.name)
-        {
-            Some(plan) => format!("{node} ({})", plan.hostname()),
+            .filter(|plan| plan.hostname() != plan.name);
+        let group = || self.groups.iter().find(|group| group.contains(node));
+        match plan.map(NodePlan::hostname).or_else(|| Some(&group()?.name)) {
+            Some(name) => format!("{node} ({name})"),
             None => node.to_string(),
         }
+    }
+
+    /// The groups without clients.
+    pub(crate) fn groups(&self) -> &[Group] {
+        &self.groups
+    }
+
+    /// The files that `logs` names for a node.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if a template is invalid.
+    pub(crate) fn log_paths(&self, node: Node) -> Result<Vec<PathBuf>> {
+        let own = self
+            .versions
+            .first()
+            .and_then(|(spec, hosts)| Some(spec.log_paths(hosts.0.get(node.index())?)));
+        let own = own.transpose().map_err(|error| Failure::Usage(error.message))?;
+        let included = self.groups.iter().flat_map(|group| &group.logs);
+        let included = included
+            .filter(|(owner, _)| *owner == node)
+            .map(|(_, path)| path.clone());
+        Ok(own.into_iter().flatten().chain(included).collect())
+    }
+
+    /// Makes the nodes that get no status requests repeat their readiness checks, which alone show whether they have recovered.
+    ///
+    /// # Errors
+    /// If a file cannot be written.
+    pub(crate) fn recheck_readiness(&self) -> std::io::Result<()> {
+        let unpolled = self.groups.iter().filter(|group| group.driver.is_none());
+        let mut nodes = unpolled
+            .flat_map(|group| &group.addrs)
+            .filter(|at| self.has_faults(node_of(at)));
+        nodes.try_for_each(|at| supervisor::recheck(at.id))
     }
 
     /// What the supervisor of each node executes.

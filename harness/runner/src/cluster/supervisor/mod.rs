@@ -3,6 +3,7 @@
 //!
 //! Faults signal every process of a node directly, so the supervisor forwards nothing but the stop signal of a container.
 
+mod process_orders;
 mod set_up;
 mod state;
 
@@ -30,8 +31,11 @@ use super::membership::orders;
 use super::readiness::{Output, Probe, Timing, cannot_start, failing_check};
 use super::restarts::{self, Attempt};
 use super::{descendants, exec, sdk};
-use state::{COMPLETED, PENDING, SET_UP, STARTED, UNHEALTHY};
-pub(super) use state::{UPGRADED, completed_since, note, prepare, prepare_later, read_plan, reset};
+pub(super) use process_orders::give;
+use state::{COMPLETED, PENDING, RECHECK, SET_UP, STARTED, UNHEALTHY};
+pub(super) use state::{
+    UPGRADED, completed_since, note, prepare, prepare_later, read_plan, recheck, replace_disk, reset,
+};
 pub(crate) use state::{has_completed, notes, pending, template_files, unhealthy};
 
 pub(super) const POLL: Duration = Duration::from_millis(25);
@@ -78,6 +82,8 @@ pub(super) fn execute(dir: &Path, generation: Option<u32>) -> io::Result<Exited>
         has_forwarded: false,
         memory_limit: memory_limit(),
         was_limited: false,
+        followed: process_orders::Followed::default(),
+        rechecks: None,
     };
     let ended = supervisor.run();
     // The last lines explain a crash.
@@ -119,6 +125,9 @@ struct Supervisor<'a> {
     memory_limit: libc::rlim_t,
     /// Whether it was lower at the previous poll.
     was_limited: bool,
+    followed: process_orders::Followed,
+    /// The readiness checks that it repeats at the request of the harness, and that have yet to succeed.
+    rechecks: Option<Vec<(usize, Probe)>>,
 }
 
 fn memory_limit() -> libc::rlim_t {
@@ -192,6 +201,7 @@ impl Supervisor<'_> {
                 restarts::publish(self.dir, problem.as_ref())?;
                 published = problem;
             }
+            self.recheck()?;
             server.serve(self.dir, &|task, words| self.command(task, words), is_terminating)?;
             if let Some(exited) = self.poll()? {
                 return Ok(exited);
@@ -212,6 +222,37 @@ impl Supervisor<'_> {
                 ..Timing::default()
             },
         })
+    }
+
+    /// Repeats the readiness checks if the harness has requested that. The node is pending until they succeed.
+    fn recheck(&mut self) -> io::Result<()> {
+        let request = self.dir.join(RECHECK);
+        if !request.exists() {
+            return Ok(());
+        }
+        let all = || {
+            self.running
+                .iter()
+                .map(|(index, ..)| (*index, self.probe(*index, false)))
+                .collect()
+        };
+        let mut checks = match self.rechecks.is_some() {
+            true => self.rechecks.take().unwrap_or_default(),
+            false => all(),
+        };
+        while let Some((index, probe)) = checks.last_mut() {
+            let task = &self.plan.processes[*index];
+            let failing = failing_check(self.plan, task, None, probe, &|task, words| {
+                self.command(task, words)
+            })?;
+            if let Some(check) = failing.filter(|_| !self.completion(*index).exists()) {
+                self.rechecks = Some(checks);
+                return self.wait_for(&format!("the process `{}` to be ready again: {check}", task.name));
+            }
+            checks.pop();
+        }
+        self.wait_for("")?;
+        fs::remove_file(request)
     }
 
     /// Forgets the attempts that have succeeded. Returns why another has not.
@@ -294,8 +335,8 @@ impl Supervisor<'_> {
     /// A process has an `index` in the plan, and a set-up command has none.
     fn spawn(&mut self, task: &Task, index: Option<usize>) -> io::Result<Child> {
         let mut command = self.command(task, &task.words)?;
+        index.inspect(|index| descendants::tag(&mut command, *index));
         if let Some(index) = index.filter(|_| task.repeats) {
-            descendants::tag(&mut command, index);
             self.starts
                 .insert(index, (Some(Instant::now()), restarts::output_position()));
         }
@@ -343,7 +384,13 @@ impl Supervisor<'_> {
         let has_memory = !std::mem::replace(&mut self.was_limited, is_limited) && !is_limited;
         // `corrupt-file` waits for the exit. Among several processes, the one that exits may not have read the file.
         let reports_exit = self.plan.processes.len() == 1 && std::env::var_os(CORRUPTED).is_some();
+        self.read_orders();
         for (index, mut child, mut due) in std::mem::take(&mut self.running) {
+            if self.follow_order(index, &mut child)? {
+                self.running
+                    .extend((!is_terminating()).then_some((index, child, due)));
+                continue;
+            }
             let task = &self.plan.processes[index];
             match child.try_wait()? {
                 None if must_forward => {

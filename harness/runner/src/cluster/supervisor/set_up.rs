@@ -11,7 +11,7 @@ use splitbrain_clock::real;
 use splitbrain_consensus::NodeId;
 use splitbrain_systems::state_dir;
 
-use super::state::{SET_UP, TEMPLATES, is_upgraded, pending};
+use super::state::{ERASED, SET_UP, TEMPLATES, is_upgraded, pending};
 use super::{Exited, POLL, REPEAT_DELAY, Supervisor};
 use crate::cluster::membership::orders;
 use crate::cluster::{container, isolation, sdk};
@@ -81,7 +81,7 @@ impl Supervisor<'_> {
                 }
             }
         }
-        if is_first && self.generation > Some(0) {
+        if is_first && (self.generation > Some(0) || self.dir.join(ERASED).exists()) {
             orders::sync(&plan.data).map_err(failed("sync the data directory"))?;
         }
         fs::write(self.dir.join(SET_UP), "").map(|()| None)

@@ -20,6 +20,10 @@ pub(super) const STARTED: &str = "started";
 pub(super) const COMPLETED: &str = "completed";
 /// Why the health check of a node that another waits for has failed permanently.
 pub(super) const UNHEALTHY: &str = "unhealthy";
+/// The request to repeat the readiness checks.
+pub(super) const RECHECK: &str = "recheck";
+/// Shows that a fault has erased the node's data.
+pub(super) const ERASED: &str = "erased";
 const NOTES: &str = "notes";
 pub(super) const TEMPLATES: &str = "templates";
 
@@ -70,6 +74,17 @@ pub(in crate::cluster) fn reset(dir: &Path, pending: &str) -> io::Result<()> {
     Ok(())
 }
 
+/// Makes the next start of a node its first, because its data is erased.
+pub(in crate::cluster) fn replace_disk(dir: &Path) -> io::Result<()> {
+    fs::write(dir.join(ERASED), "")?;
+    reset(dir, "its start")
+}
+
+/// Makes a node [pending] until its readiness checks succeed again.
+pub(in crate::cluster) fn recheck(node: NodeId) -> io::Result<()> {
+    fs::write(state_dir(node).join(RECHECK), "")
+}
+
 /// Adds a note to the results of the run.
 pub(in crate::cluster) fn note(dir: &Path, note: &str) -> io::Result<()> {
     let mut notes = OpenOptions::new()
@@ -81,8 +96,13 @@ pub(in crate::cluster) fn note(dir: &Path, note: &str) -> io::Result<()> {
 
 /// What a node waits for; `None` if all its processes are ready.
 pub(crate) fn pending(node: NodeId) -> Option<String> {
-    let pending = fs::read_to_string(state_dir(node).join(PENDING));
-    Some(pending.unwrap_or_else(|_| "its start".to_owned())).filter(|pending| !pending.is_empty())
+    let dir = state_dir(node);
+    let recheck = dir
+        .join(RECHECK)
+        .exists()
+        .then(|| "its readiness checks".to_owned());
+    let pending = fs::read_to_string(dir.join(PENDING)).unwrap_or_else(|_| "its start".to_owned());
+    Some(pending).filter(|pending| !pending.is_empty()).or(recheck)
 }
 
 /// Why a node will not become healthy, if its health check has failed permanently.

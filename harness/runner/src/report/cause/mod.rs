@@ -4,7 +4,7 @@
 
 mod affected;
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use splitbrain_checker::history::History;
 use splitbrain_reports::ReadStaleness;
@@ -176,12 +176,14 @@ pub(super) fn explain(
                 text,
             ));
         }
+        cause.events.extend(
+            ends(faults)
+                .into_iter()
+                .flat_map(|fault| describe(results, fault, end_ns)),
+        );
         cause
             .events
-            .extend(ends(faults).into_iter().flat_map(|fault| describe(fault, end_ns)));
-        cause
-            .events
-            .extend(ends(leader_changes(nemesis, &results.era, start_ns, end_ns)));
+            .extend(ends(leader_changes(results, nemesis, start_ns, end_ns)));
         cause.events.sort_by_key(|entry| entry.time);
         cause.others = others(results, history, stale);
     }
@@ -287,7 +289,7 @@ fn label(fault: &FaultRecord) -> String {
     format!("fault {}:", fault.id)
 }
 
-fn describe(fault: &FaultRecord, anomaly_ns: u64) -> Vec<Entry> {
+fn describe(results: &RunResults, fault: &FaultRecord, anomaly_ns: u64) -> Vec<Entry> {
     let until = fault
         .stop_ns
         .map_or("the end".to_owned(), |at| format!("{:.3} s", at as f64 / 1e9));
@@ -295,13 +297,11 @@ fn describe(fault: &FaultRecord, anomaly_ns: u64) -> Vec<Entry> {
         .trigger
         .as_ref()
         .map_or(String::new(), |trigger| format!(", {trigger}"));
-    let summary = format!(
-        "{} {} {} of {}{trigger}, until {until}",
-        label(fault),
-        fault.kind,
-        fault.variant,
-        fault.nodes.join(", ")
-    );
+    let what = match results.groups.is_empty() && !fault.variant.contains('@') {
+        true => format!("{} {} of {}", fault.kind, fault.variant, fault.nodes.join(", ")),
+        false => super::scenario::what(results, fault),
+    };
+    let summary = format!("{} {what}{trigger}, until {until}", label(fault));
     let all = &fault.data_losses;
     let of_nodes = all.chunk_by(|a, b| a.0 == b.0);
     let listed = of_nodes
@@ -322,8 +322,8 @@ fn describe(fault: &FaultRecord, anomaly_ns: u64) -> Vec<Entry> {
         .collect()
 }
 
-fn leader_changes(nemesis: &[NemesisEvent], era: &str, start_ns: u64, end_ns: u64) -> Vec<Entry> {
-    let mut leader = None;
+fn leader_changes(results: &RunResults, nemesis: &[NemesisEvent], start_ns: u64, end_ns: u64) -> Vec<Entry> {
+    let mut leaders = BTreeMap::new();
     let change = |event| match event {
         &NemesisEvent::Node {
             time,
@@ -331,9 +331,12 @@ fn leader_changes(nemesis: &[NemesisEvent], era: &str, start_ns: u64, end_ns: u6
             ref role,
             term,
         } if role == "leader" => {
-            let is_change = leader.replace((node, term)) != Some((node, term));
+            let group = results.group_of(node).map(|group| &group.name);
+            let is_change = leaders.insert(group, (node, term)) != Some((node, term));
+            let role = group.map_or_else(|| role.clone(), |group| format!("{role} of {group}"));
+            let text = role_in_term(&role, &results.era, term);
             (is_change && (start_ns..=end_ns).contains(&time))
-                .then(|| Entry::new(time, Some(node), source::ROLE, role_in_term(role, era, term)))
+                .then(|| Entry::new(time, Some(node), source::ROLE, text))
         }
         _ => None,
     };
@@ -394,7 +397,7 @@ mod tests {
             ..RunResults::default()
         };
         let mut cause = Cause::default();
-        (cause.anomaly_ns, cause.events) = (Some(20), describe(&results.faults[1], 20));
+        (cause.anomaly_ns, cause.events) = (Some(20), describe(&results, &results.faults[1], 20));
         let counted = Entry::new(1, None, source::FAULT, "1 more fault".to_owned());
         cause.events.push(counted);
         let named = named_faults(&cause, &results);

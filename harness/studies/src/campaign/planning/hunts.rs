@@ -169,7 +169,10 @@ fn unit(searches: &Searches, subject: &str, seed: u64, total: Option<Span>) -> R
             true => ANY.to_owned(),
             false => searches.workloads.join("+"),
         },
-        nemesis: faults.kinds.iter().map(|kind| kind.name().to_owned()).collect(),
+        nemesis: match faults.variants.iter().any(|it| it.scope().is_some()) {
+            true => searches.nemesis.clone(),
+            false => faults.kinds.iter().map(|kind| kind.name().to_owned()).collect(),
+        },
         nodes: searches.nodes.unwrap_or_default(),
         observers: 0,
         timing: Timing::Scheduled,

@@ -10,6 +10,7 @@ use crate::failure::{Failure, Result};
 use crate::hunt::generator::DEFAULT_RUN;
 use crate::hunt::trial::Trial;
 use crate::hunt::{crash_points, throttle};
+use crate::workload::Random;
 
 /// About how long a run takes beyond its load. No run starts that would exceed the budget.
 const BEYOND_LOAD: Duration = Duration::from_secs(3);
@@ -55,6 +56,7 @@ impl Search<'_> {
             false => left.min(SHARE_MIN.max(self.budget / SHARES).saturating_mul(speed)),
         };
         let (trial, mut fitted) = match probe
+            .or_else(|| self.groups_run(left))
             .or_else(|| self.default_run(left))
             .or_else(|| self.crash_point_trial(share))
         {
@@ -123,10 +125,23 @@ impl Search<'_> {
         Ok(true)
     }
 
+    /// A run that covers the groups of the cluster. Unless the user has requested scopes, it follows the first short run.
+    fn groups_run(&mut self, left: Duration) -> Option<Trial> {
+        let is_due = self.generator.has_begun() && !self.pacing.is_probing();
+        let groups = self
+            .groups
+            .as_mut()
+            .filter(|groups| is_due || groups.is_exclusive())?;
+        let random = &mut Random::new(self.record.seed.wrapping_add(self.started), "groups");
+        groups.next(&self.field, self.pacing.times(), left.as_millis() as u64, random)
+    }
+
     /// A run with the defaults of `run`, which finds the most common bugs. It follows the first short run and the measurement
     /// of a failover. If no other run could start beside it, it is repeated with another seed.
     fn default_run(&mut self, left: Duration) -> Option<Trial> {
         let is_due = match self.default_runs[..] {
+            // The runs for the groups have its episodes.
+            _ if self.groups.is_some() => false,
             [] => self.generator.has_begun() && !self.pacing.is_probing() && !self.only_surveys,
             [number] => {
                 number == self.started

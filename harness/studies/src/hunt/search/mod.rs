@@ -17,6 +17,7 @@ use super::field::Field;
 use super::findings::Finding;
 use super::generator::Generator;
 use super::governor::Governor;
+use super::groups::Groups;
 use super::observed::Observed;
 use super::overdue;
 use super::pacing::Pacing;
@@ -73,6 +74,7 @@ pub(super) struct Plan {
     /// What is simulated at the same time, if anything.
     pub(super) simulated: Option<String>,
     pub(super) turns: Vec<Strategy>,
+    pub(super) groups: Option<Groups>,
     pub(super) seed: u64,
     pub(super) field: Field,
     pub(super) pacing: Pacing,
@@ -115,6 +117,7 @@ pub(super) struct Search<'a> {
     finished: BTreeSet<PathBuf>,
     /// Which of them, counted from 1, had the defaults of `run`.
     default_runs: Vec<u64>,
+    groups: Option<Groups>,
     /// Each run has its trial as it was generated, and as it was fitted to the time scale and the budget.
     executor: Executor<[Trial; 2]>,
     admission: Admission,
@@ -166,6 +169,7 @@ impl<'a> Search<'a> {
             arguments,
             simulated,
             turns,
+            groups,
             seed,
             mut field,
             pacing,
@@ -181,6 +185,7 @@ impl<'a> Search<'a> {
             directory,
             arguments,
             generator: Generator::new(seed, &field, turns),
+            groups,
             crash_points: CrashPoints::new(&field, seed),
             only_surveys: !options.strategy.is_empty(),
             untried,

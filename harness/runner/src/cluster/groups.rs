@@ -1,0 +1,70 @@
+//! The groups of a running cluster that the harness forms, or whose roles it tracks with their own drivers.
+
+use std::fs;
+use std::io;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use splitbrain_drivers::Driver;
+use splitbrain_nemesis::network::address;
+use splitbrain_nemesis::node::Node;
+use splitbrain_systems::{FORMED, GroupPlan, NodeAddrs, Task, state_dir};
+
+use crate::config::groups::{driver, node};
+use crate::config::test_file::Test;
+use crate::failure::Result;
+
+/// A group without clients.
+#[derive(Debug)]
+pub(crate) struct Group {
+    pub(crate) name: String,
+    /// Its nodes, with the port of its driver.
+    pub(crate) addrs: Vec<NodeAddrs>,
+    /// See [`GroupPlan`] for these.
+    pub(crate) awaited: Vec<Node>,
+    pub(crate) set_up: Vec<Task>,
+    pub(crate) logs: Vec<(Node, PathBuf)>,
+    pub(crate) fails_over: bool,
+    pub(crate) driver: Option<&'static dyn Driver>,
+    pub(crate) has_leader: bool,
+}
+
+impl Group {
+    /// `logs` is the directory of the run.
+    pub(super) fn new(test: &Test, plan: GroupPlan, logs: &Path) -> Result<Self> {
+        let (driver, has_leader) = driver(test, &plan, logs)?.unzip();
+        // It is in use until this process exits.
+        let driver = driver.map(|driver| &*Box::leak(Box::new(driver)) as &'static dyn Driver);
+        let at = |id: &_| {
+            let at = NodeAddrs::at(*id, address(node(id)).into());
+            NodeAddrs {
+                client: SocketAddr::new(at.client.ip(), driver.map_or(at.client.port(), Driver::port)),
+                ..at
+            }
+        };
+        Ok(Self {
+            addrs: plan.nodes.iter().map(at).collect(),
+            awaited: plan.awaited.iter().map(node).collect(),
+            logs: plan
+                .logs
+                .iter()
+                .map(|(id, path)| (node(id), path.clone()))
+                .collect(),
+            name: plan.name,
+            set_up: plan.set_up,
+            fails_over: plan.fails_over,
+            driver,
+            has_leader: has_leader.unwrap_or_default(),
+        })
+    }
+
+    pub(crate) fn contains(&self, member: Node) -> bool {
+        self.addrs.iter().any(|at| node(&at.id) == member)
+    }
+
+    /// Lets the nodes that depend on it start.
+    pub(crate) fn mark_formed(&self) -> io::Result<()> {
+        let mark = |at: &NodeAddrs| fs::write(state_dir(at.id).join(FORMED), "");
+        self.addrs.iter().try_for_each(mark)
+    }
+}

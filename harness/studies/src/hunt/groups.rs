@@ -1,0 +1,213 @@
+//! The runs that cover the groups of a cluster, and the scopes that the user has requested: the episodes of the default
+//! schedule, a few in each run.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule, ScheduledFault};
+use splitbrain_reports::results::{GroupRecord, RunResults};
+
+use super::field::Field;
+use super::loads::Load;
+use super::pacing::Times;
+use super::trial::Trial;
+use crate::failure::Result;
+use crate::test_file::Test;
+use crate::workload::Random;
+
+/// The name of these runs.
+const STRATEGY: &str = "groups";
+/// The types of the default episodes. Other strategies inject the others.
+const KINDS: [FaultKind; 5] = [
+    FaultKind::Partition,
+    FaultKind::Kill,
+    FaultKind::Pause,
+    FaultKind::Delay,
+    FaultKind::Power,
+];
+/// No episode begins later in a run.
+const RUN_MS: u64 = 25_000;
+/// The least time between two episodes of the default schedule, and the time before, between and after them in these runs.
+const EPISODE_GAP_MS: u64 = 700;
+const REST_MS: u64 = 1_500;
+/// A hunt measures only the failover of the nodes with clients. Most other systems need less than this at their stock settings.
+const GROUP_FAILOVER_MS: u64 = 15_000;
+/// Once every episode has had a turn, one run in this many is of this kind.
+const TURNS: usize = 3;
+
+pub(super) struct Groups {
+    /// The cluster, with the faults that these runs have.
+    test: Test,
+    /// The groups with their peers, once a run has observed them.
+    observed: Vec<GroupRecord>,
+    /// The remaining episodes of the current pass, and the number of passes that have begun.
+    episodes: VecDeque<Schedule>,
+    passes: usize,
+    turn: usize,
+}
+
+/// Whether only these runs can inject a variant, because the other strategies choose their own.
+pub(super) fn is_exclusive(variant: &FaultVariant) -> bool {
+    variant.scope().is_some() || variant.erases_data()
+}
+
+impl Groups {
+    /// `None` for a cluster of one group without requested scopes. Fails if one of the `variants` is impossible.
+    pub(super) fn new(
+        mut test: Test,
+        field: &Field,
+        variants: BTreeSet<FaultVariant>,
+    ) -> Result<Option<Self>> {
+        let is_requested = variants.iter().any(is_exclusive);
+        let kinds = field.kinds.iter().map(|(kind, _)| *kind);
+        test.nemesis = kinds
+            .filter(|kind| is_requested || KINDS.contains(kind))
+            .collect();
+        test.fault_variants = if is_requested { variants } else { BTreeSet::new() };
+        if test.nemesis.is_empty() || !is_requested && test.fault_groups()?.len() < 2 {
+            return Ok(None);
+        }
+        test.first_pass(&[])?;
+        Ok(Some(Self {
+            test,
+            observed: Vec::new(),
+            episodes: VecDeque::new(),
+            passes: 0,
+            turn: 0,
+        }))
+    }
+
+    /// Whether the user has requested faults that no other run may replace.
+    pub(super) fn is_exclusive(&self) -> bool {
+        !self.test.fault_variants.is_empty()
+    }
+
+    pub(super) fn learn(&mut self, results: &RunResults) {
+        if results.groups.iter().any(|group| !group.peers.is_empty()) {
+            self.observed.clone_from(&results.groups);
+        }
+    }
+
+    /// The next run, if it is their turn and there is time for `left_ms` of load.
+    pub(super) fn next(
+        &mut self,
+        field: &Field,
+        times: Times,
+        left_ms: u64,
+        random: &mut Random,
+    ) -> Option<Trial> {
+        self.turn += 1;
+        let is_first_pass = self.passes == 0 || self.passes == 1 && !self.episodes.is_empty();
+        if !is_first_pass && !self.is_exclusive() && !self.turn.is_multiple_of(TURNS) {
+            return None;
+        }
+        if self.episodes.is_empty() {
+            self.test.seed = random.below(u64::from(u32::MAX));
+            self.episodes = episodes(&self.test.first_pass(&self.observed).ok()?);
+            self.passes += 1;
+        }
+        let (mut schedule, mut load_ms) = (Schedule::default(), REST_MS);
+        let fits = |episode: &Schedule, load_ms| load_ms < RUN_MS && load_ms + episode.end_ms() < left_ms;
+        while let Some(episode) = self
+            .episodes
+            .pop_front_if(|it| load_ms == REST_MS || fits(it, load_ms))
+        {
+            let restarts = episode
+                .events
+                .iter()
+                .any(|it| it.variant.stops().is_some() && it.variant.kind() != FaultKind::Pause);
+            for mut fault in episode.events.iter().cloned() {
+                (fault.start_ms, fault.stop_ms) = (load_ms + fault.start_ms, load_ms + fault.stop_ms);
+                fault.id = schedule.events.len() as u32;
+                schedule.events.push(fault);
+            }
+            schedule.failover_wait_ms = schedule.failover_wait_ms.or(episode.failover_wait_ms);
+            load_ms += episode.end_ms() + REST_MS + if restarts { times.start_ms } else { 0 };
+        }
+        schedule.waits_for_load = true;
+        let workload = match self.passes {
+            1 => field.registers_or_any(random),
+            _ => field.workload(random),
+        };
+        Some(Trial {
+            nodes: self.test.layout().voters as u16,
+            load: Load::Default.flags(field, workload, &schedule.kinds(), 0, random),
+            load_ms,
+            schedule,
+            seed: random.below(u64::from(u32::MAX)),
+            strategy: STRATEGY.to_owned(),
+            is_paced: true,
+            ..Trial::default()
+        })
+    }
+}
+
+/// The episodes of a schedule, each with times from its own start.
+fn episodes(schedule: &Schedule) -> VecDeque<Schedule> {
+    let (mut episodes, mut start_ms, mut end_ms) = (VecDeque::<Schedule>::new(), 0, 0);
+    for fault in &schedule.events {
+        if episodes.is_empty() || fault.start_ms >= end_ms + EPISODE_GAP_MS {
+            start_ms = fault.start_ms;
+            episodes.push_back(Schedule::default());
+        }
+        end_ms = end_ms.max(fault.stop_ms);
+        let episode = episodes.back_mut().expect("one was just added");
+        episode.failover_wait_ms = episode
+            .failover_wait_ms
+            .or(schedule.failover_wait_ms.filter(|_| fault.removes_leader()));
+        episode.events.push(ScheduledFault {
+            start_ms: fault.start_ms - start_ms,
+            stop_ms: fault.stop_ms - start_ms,
+            ..fault.clone()
+        });
+    }
+    for episode in &mut episodes {
+        let awaits_group =
+            |it: &&ScheduledFault| it.awaits_takeover() && it.removes_own_leader() && !it.removes_leader();
+        let Some(at_ms) = episode.events.iter().find(awaits_group).map(|it| it.start_ms) else {
+            continue;
+        };
+        let times = episode
+            .events
+            .iter_mut()
+            .flat_map(|it| [&mut it.start_ms, &mut it.stop_ms]);
+        times
+            .filter(|ms| **ms > at_ms + EPISODE_GAP_MS)
+            .for_each(|ms| *ms += GROUP_FAILOVER_MS);
+    }
+    episodes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::TestOptions;
+
+    #[test]
+    fn the_first_runs_cover_each_group_with_valid_schedules() {
+        let field = Field::unrestricted("mongodb-sharded");
+        let test = crate::config::configure(
+            TestOptions::from_command("splitbrain run --system mongodb-sharded").unwrap(),
+        );
+        let mut groups = Groups::new(test.unwrap(), &field, BTreeSet::new())
+            .unwrap()
+            .unwrap();
+        let (mut random, mut long) = (Random::new(1, "test"), BTreeSet::new());
+        while groups.passes == 0 || !groups.episodes.is_empty() {
+            let trial = groups.next(&field, Times::FAST, 60_000, &mut random).unwrap();
+            assert_eq!(trial.schedule.validate(11), Ok(()));
+            assert!(trial.schedule.end_ms() < trial.load_ms);
+            let faults = trial
+                .schedule
+                .events
+                .iter()
+                .filter(|it| it.duration().as_secs() >= 15);
+            long.extend(faults.map(|it| it.variant.to_string()));
+        }
+        for group in ["config", "shard-a", "shard-b"] {
+            assert!(
+                long.contains(&format!("partition isolated-leader@{group}")),
+                "{long:?}"
+            );
+        }
+    }
+}
