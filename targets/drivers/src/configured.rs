@@ -229,7 +229,10 @@ impl Driver for Configured {
     }
 
     fn actions(&self) -> &'static [Action] {
-        self.plain.actions()
+        match self.inner().actions() {
+            [] => self.plain.actions(),
+            own => own,
+        }
     }
 
     async fn act(&self, name: &str, at: Endpoint, leader: Endpoint) -> Result<String, StatusError> {

@@ -12,7 +12,7 @@ macro_rules! files {
 /// The name and text of each system file in the catalog.
 pub const CATALOG: &[(&str, &str)] = files! {
     "catalog": "etcd" "zookeeper" "nats" "postgresql" "mariadb" "galera"
-    "valkey-sentinel" "valkey-cluster" "mongodb" "patroni" "seaweedfs" "minio" "rabbitmq" "consul"
+    "valkey-sentinel" "valkey-cluster" "mongodb" "mongodb-sharded" "patroni" "seaweedfs" "minio" "rabbitmq" "consul"
 };
 
 /// The name and text of each starter: a template system file for a driver, or for an existing cluster.

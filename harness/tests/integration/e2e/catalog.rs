@@ -23,10 +23,10 @@ mod exclusive {
     #[test]
     #[ignore = "needs conda-forge and PyPI; run make test-systems"]
     fn every_catalog_system_survives_the_outage_of_a_replica() {
-        // `servers` tests the others.
+        // `servers` and `groups` test the others.
         let listed = splitbrain_systems::CATALOG
             .iter()
-            .filter(|(_, text)| !text.contains("[server]"))
+            .filter(|(name, text)| !text.contains("[server]") && *name != "mongodb-sharded")
             .count();
         assert_eq!(CATALOG.len(), listed, "add the new system to this test");
         concurrently(2, &CATALOG, |(system, target)| {

@@ -4,6 +4,7 @@ mod client;
 mod document;
 mod membership;
 mod scram;
+mod sharding;
 #[cfg(test)]
 mod tests;
 mod wire;
@@ -11,7 +12,7 @@ mod wire;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicI64;
+use std::sync::atomic::{AtomicI64, AtomicUsize};
 
 use async_trait::async_trait;
 use serde_json::{Map, Value, json};
@@ -69,6 +70,10 @@ struct Config {
     replica_set: Map<String, Value>,
     /// The last transaction number. One counter serves all sessions, which outlive their connections.
     transactions: AtomicI64,
+    /// The shards that a router is to add, each as `SET/HOST:PORT,...`.
+    shards: Vec<String>,
+    /// How many migrations of chunks were requested.
+    migrations: AtomicUsize,
 }
 
 impl MongoDb {
@@ -103,21 +108,38 @@ impl Config {
     async fn prepare(&self, at: Endpoint) -> Result<(), Lost> {
         let mut link = self.open(at.addr).await?;
         let hello = link.hello().await?;
-        let may_initiate = at.node == NodeId(1) && self.hosts.get(at.node).external().is_none();
-        if hello["isreplicaset"] == true && hello.get("setName").is_none() && may_initiate {
-            let options = link
-                .succeed("getCmdLineOpts", &json!({"getCmdLineOpts": 1, "$db": "admin"}))
-                .await?;
+        if !self.shards.is_empty() {
+            return self.shard(&mut link).await;
+        }
+        let options =
+            match self.hosts.is_external() || hello.get("setName").or(hello.get("isreplicaset")).is_none() {
+                true => Value::Null,
+                false => {
+                    link.run("getCmdLineOpts", &json!({"getCmdLineOpts": 1, "$db": "admin"}))
+                        .await?
+                }
+            };
+        let role = &options["parsed"]["sharding"]["clusterRole"];
+        let is_first = self
+            .hosts
+            .initial_members()
+            .next()
+            .is_some_and(|host| host.id == at.node);
+        if hello.get("setName").is_none() && is_first && !options.is_null() {
+            let options = accepted(options.clone())?;
             let replication = &options["parsed"]["replication"];
             let members = self
                 .hosts
                 .initial_members()
                 .map(|host| json!({"_id": host.id.0, "host": format!("{}:{}", host.id, at.addr.port())}));
-            let config = json!({
+            let mut config = json!({
                 "_id": replication.get("replSet").unwrap_or(&replication["replSetName"]),
                 "members": members.collect::<Vec<_>>(),
                 "settings": self.replica_set,
             });
+            if role == "configsvr" {
+                config["configsvr"] = true.into();
+            }
             link.succeed(
                 "replSetInitiate",
                 &json!({"replSetInitiate": config, "$db": "admin"}),
@@ -125,6 +147,10 @@ impl Config {
             .await?;
         }
         let (_, primary) = self.locate(&mut link, at).await?;
+        if !role.is_null() {
+            // A router creates the collection.
+            return Ok(());
+        }
         let create =
             json!({"create": self.collection, "$db": self.database, "writeConcern": {"w": "majority"}});
         let response = self.open(primary).await?.run("create", &create).await?;
@@ -198,6 +224,7 @@ impl Driver for MongoDb {
             "database",
             "write-concern",
             "replica-set",
+            "shards",
             "user",
             "password",
             "auth-database",
@@ -223,6 +250,12 @@ impl Driver for MongoDb {
             padding: Padding::read(settings)?,
             replica_set: table.values("replica-set")?,
             transactions: AtomicI64::new(0),
+            shards: table
+                .text_or("shards", "")?
+                .split_whitespace()
+                .map(str::to_owned)
+                .collect(),
+            migrations: AtomicUsize::new(0),
         }))))))
     }
 
@@ -259,6 +292,12 @@ impl Driver for MongoDb {
     }
 
     fn actions(&self) -> &'static [Action] {
+        if self.0.as_ref().is_some_and(|config| !config.shards.is_empty()) {
+            return &[Action {
+                name: sharding::MOVE_CHUNK,
+                on: None,
+            }];
+        }
         &[
             Action {
                 name: "step-down",
@@ -272,6 +311,13 @@ impl Driver for MongoDb {
     }
 
     async fn act(&self, name: &str, at: Endpoint, _leader: Endpoint) -> Result<String, StatusError> {
+        let config = self.config()?;
+        if name == sharding::MOVE_CHUNK {
+            return within(at.timeout, async {
+                config.move_chunk(&mut config.open(at.addr).await?).await
+            })
+            .await;
+        }
         let (command, fields) = match name {
             // The period in which it cannot be elected again must exceed the wait for a secondary.
             "step-down" => (
@@ -280,7 +326,6 @@ impl Driver for MongoDb {
             ),
             _ => ("fsync", json!({"fsync": 1, "$db": "admin"})),
         };
-        let config = self.config()?;
         within(at.timeout, async {
             config.open(at.addr).await?.succeed(command, &fields).await
         })

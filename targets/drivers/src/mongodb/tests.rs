@@ -49,6 +49,8 @@ async fn call(body: RequestBody<'_>, replica_set: Option<&str>) -> (Completion, 
         }
     });
     let driver = MongoDb(Some(Arc::new(Config {
+        shards: Vec::new(),
+        migrations: AtomicUsize::new(0),
         hosts: Hosts(Vec::new()),
         removed: membership::Removed::default(),
         connector: Connector::PLAIN,
