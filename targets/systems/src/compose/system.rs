@@ -6,18 +6,17 @@ use serde_json::{Value, json};
 
 use super::node::{Node, is_job, replicas};
 use super::{Object, Project, dir_of, fields, list, text, texts};
-use crate::file::{Group, SystemSpec, WORKLOAD_GROUPS};
+use crate::file::{SystemSpec, WORKLOAD_GROUPS};
 
 /// The extension that holds the settings of a test.
 const EXTENSION: &str = "x-splitbrain";
 /// Where Antithesis looks for test templates.
 const TEMPLATES: &str = "/opt/antithesis/test/v1";
 /// The keys of a system file that the services determine.
-const DERIVED: [&str; 9] = [
+const DERIVED: [&str; 8] = [
     "image",
     "container",
     "process",
-    "group",
     "command",
     "file",
     "files",
@@ -92,10 +91,13 @@ impl Project {
         });
         exempt.extend(services.keys().filter(|name| is_job(name)).cloned());
         let with_clients = with_clients.unwrap_or_else(|| {
-            let names = default_nodes(&services, &exempt, has_driver);
+            let grouped = list(&settings.get("group").cloned().unwrap_or_default()).to_vec();
+            let grouped = grouped.iter().flat_map(|entry| texts(&entry["services"]));
+            let others = Vec::from_iter(exempt.iter().cloned().chain(grouped));
+            let names = default_nodes(&services, &others, has_driver);
             if services
                 .keys()
-                .any(|name| !names.contains(name) && !exempt.contains(name))
+                .any(|name| !names.contains(name) && !others.contains(name))
                 || has_driver && names.iter().any(|name| is_follow_up(&services[name]))
             {
                 self.warn(format!(
@@ -115,7 +117,8 @@ impl Project {
                 "{name} is in `{EXTENSION}.nodes`, but it is exempt from faults; remove it from one list"
             ));
         }
-        let nodes = nodes(&services, &with_clients);
+        let groups = take_groups(&mut settings, &services, &[&with_clients[..], &exempt].concat())?;
+        let nodes = nodes(&services, &with_clients, &groups);
         place_commands(&mut settings, &nodes)?;
         let mut file = SystemSpec::from_json(&settings).map_err(|error| format!("{EXTENSION}: {error}"))?;
         file.nodes = u16::try_from(nodes.iter().filter(|node| node.group.is_none()).count()).ok();
@@ -127,18 +130,18 @@ impl Project {
                 .or_insert(workloads.join(","));
         }
         for node in &nodes {
-            if let (Some(name), 1) = (node.group.clone(), node.replica) {
-                let faults = !exempt.iter().any(|name| name == node.service);
-                file.groups.push(Group {
+            if let (Some(name), 0) = (&node.group, node.index) {
+                let count = nodes.iter().filter(|other| other.group == node.group).count();
+                file.add_group(
                     name,
-                    count: replicas(node.spec) as u16,
-                    faults,
-                });
+                    count as u16,
+                    !exempt.iter().any(|name| name == node.service),
+                );
             }
             let added = self.add_node(&mut file, node, &nodes, has_driver);
             added.map_err(|error| format!("service {}: {error}", node.service))?;
         }
-        if let ([service], false) = (&with_clients[..], file.groups.is_empty()) {
+        if let ([service], true) = (&with_clients[..], nodes.iter().any(|node| node.group.is_some())) {
             file.name_main_group(&service.replace('.', "_"));
         }
         file.validate().map_err(|error| {
@@ -319,25 +322,70 @@ fn default_nodes(services: &Object, exempt: &[String], has_driver: bool) -> Vec<
         .1
 }
 
-/// All nodes. Each service without clients is a group.
-fn nodes<'a>(services: &'a Object, with_clients: &'a [String]) -> Vec<Node<'a>> {
-    let mut nodes = Vec::new();
-    for name in with_clients
-        .iter()
-        .chain(services.keys().filter(|name| !with_clients.contains(name)))
+/// Returns the group of each service that an entry of `group` lists, and leaves the other keys of those entries as the tables
+/// of a system file. No entry can list one of the `reserved` services.
+fn take_groups(
+    settings: &mut Object,
+    services: &Object,
+    reserved: &[String],
+) -> Result<BTreeMap<String, String>, String> {
+    let (mut groups, mut tables) = (BTreeMap::new(), Vec::new());
+    let Some(entries) = settings.remove("group") else {
+        return Ok(groups);
+    };
+    for entry in entries
+        .as_array()
+        .map_or(std::slice::from_ref(&entries), Vec::as_slice)
     {
-        let (spec, group) = (
-            &services[name],
-            (!with_clients.contains(name)).then(|| name.replace('.', "_")),
-        );
+        let mut table = fields(entry).clone();
+        let listed = table.remove("services").unwrap_or_default();
+        let (listed, name) = (service_names("group", &listed, services)?, text(&entry["name"]));
+        if listed.is_empty() || name.is_empty() || table.keys().any(|key| key != "name" && key != "client") {
+            return Err(format!(
+                "an entry of `{EXTENSION}.group` is invalid; give its `name`, its `services`, and optionally its `client`"
+            ));
+        }
+        if services.contains_key(&name) && !listed.contains(&name) {
+            return Err(format!(
+                "`{EXTENSION}.group` has the name of the service {name}; list that service, or rename the group"
+            ));
+        }
+        for service in listed {
+            if reserved.contains(&service) || groups.insert(service.clone(), name.clone()).is_some() {
+                return Err(format!(
+                    "{service} is in the group {name}, but it has clients, is exempt or is in another group; remove it from one list"
+                ));
+            }
+        }
+        tables.push(Value::Object(table));
+    }
+    settings.insert("group-tables".to_owned(), tables.into());
+    Ok(groups)
+}
+
+/// All nodes. A service without clients is a group, unless it is in one of `groups`.
+fn nodes<'a>(
+    services: &'a Object,
+    with_clients: &'a [String],
+    groups: &BTreeMap<String, String>,
+) -> Vec<Node<'a>> {
+    let mut nodes = Vec::<Node<'a>>::new();
+    let others = services.keys().filter(|name| !with_clients.contains(name));
+    for name in with_clients.iter().chain(others) {
+        let own = || {
+            groups
+                .get(name)
+                .cloned()
+                .unwrap_or_else(|| name.replace('.', "_"))
+        };
+        let (spec, group) = (&services[name], (!with_clients.contains(name)).then(own));
         for replica in 1..=replicas(spec) {
-            let index = if group.is_some() { replica - 1 } else { nodes.len() };
             nodes.push(Node {
                 service: name,
                 spec,
                 replica,
+                index: nodes.iter().filter(|other| other.group == group).count(),
                 group: group.clone(),
-                index,
             });
         }
     }

@@ -160,6 +160,39 @@ services:
 }
 
 #[test]
+fn several_services_form_one_group_with_a_driver() {
+    let project = |groups: &str| {
+        let services = "services: { web: { image: web }, db1: { image: db }, db2: { image: db, scale: 2 } }";
+        system(&format!(
+            "{services}\nx-splitbrain: {{ client: {{ driver: etcd }}, group: {groups} }}"
+        ))
+    };
+    let (file, _) = project("[{ name: db, services: [db1, db2], client: { driver: etcd } }]").unwrap();
+    let printed = file.to_toml();
+    assert!(!printed.contains("group-tables"), "{printed}");
+    for file in [file, SystemSpec::parse(&printed).unwrap()] {
+        let sizes = Vec::from_iter(
+            file.node_groups(1)
+                .into_iter()
+                .map(|(name, nodes)| (name, nodes.len())),
+        );
+        assert_eq!(sizes, [("web", 1), ("db", 3)]);
+        assert!(file.to_toml().contains("[group.client]"));
+    }
+    for (groups, expected) in [
+        ("[{ name: db }]", "give its `name`, its `services`"),
+        ("[{ name: db, services: [db3] }]", "list some of db1, db2, web"),
+        (
+            "[{ name: a, services: [db1] }, { name: b, services: [db1] }]",
+            "remove it from one list",
+        ),
+    ] {
+        let error = project(groups).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
 fn services_become_nodes_and_groups() {
     let (file, warnings) = system(
         "

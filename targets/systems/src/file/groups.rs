@@ -89,6 +89,17 @@ impl SystemSpec {
         }
     }
 
+    /// Adds a group of a compose file. A table of this name may exist already, with its driver.
+    pub(crate) fn add_group(&mut self, name: &str, count: u16, faults: bool) {
+        let index = self.group_tables.iter().position(|table| table.name == name);
+        let table = index.map_or_else(|| GroupTable::new(name), |index| self.group_tables.remove(index));
+        self.group_tables.push(GroupTable {
+            count: Some(count),
+            faults,
+            ..table
+        });
+    }
+
     pub(crate) fn name_main_group(&mut self, name: &str) {
         self.group_tables.push(GroupTable {
             clients: true,
@@ -202,7 +213,6 @@ impl SystemSpec {
             self.check_table(&table)?;
             if table.clients {
                 self.nodes = table.count.or(self.nodes);
-                self.unname_group(&table.name);
             } else if is_new {
                 let message = "the group has no size; add `count`";
                 let groups = table
@@ -211,6 +221,7 @@ impl SystemSpec {
                 self.groups.extend(groups);
             }
         }
+        self.unname_group(&self.main_group().to_owned());
         // The stored form of a released file stays the same.
         let is_released = |table: &GroupTable| {
             let released = GroupTable {

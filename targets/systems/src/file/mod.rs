@@ -279,7 +279,13 @@ impl SystemSpec {
     /// Never: all fields can be written as TOML.
     #[must_use]
     pub fn to_toml(&self) -> String {
-        toml::to_string(self).expect("all values came from TOML")
+        let mut written = self.clone();
+        written.groups.retain(|_| self.group_tables.is_empty());
+        let text = toml::to_string(&written).expect("all values came from TOML");
+        // A file has one kind of table for a group. Those of an included system keep both keys.
+        let is_header = |line: &str| line.starts_with("[[group-tables") || line.starts_with("[group-tables");
+        let renamed = |line: &str| line.replacen("group-tables", "group", usize::from(is_header(line)));
+        text.split_inclusive('\n').map(renamed).collect()
     }
 
     /// The file, unless the system is one of the catalog.

@@ -363,10 +363,7 @@ impl SystemSpec {
         let named = members
             .iter()
             .filter_map(|(group, nodes)| Some((group.filter(|it| *it != FOREIGN)?.to_owned(), json!(nodes))))
-            .chain(
-                self.group_table(self.main_group())
-                    .map(|table| (table.name.clone(), json!(members[&None]))),
-            );
+            .chain([(self.main_group().to_owned(), json!(members[&None]))]);
         common.set("groups", &named.collect::<Map<_, _>>().into());
         common.set("nodes", &json!(members[&None][..site.nodes.into()]));
         let has_membership = self.membership.is_some();
