@@ -78,7 +78,7 @@ impl Fault for Kill {
         if let (Some(files), Some((node, _))) = (self.erased, self.killed.first()) {
             evidence.add(
                 true,
-                format!("the data directory of {node} was erased; files in it: {files}"),
+                format!("the data directory of {node} was erased; files that it had written: {files}"),
             );
         }
         for death in &self.too_late {

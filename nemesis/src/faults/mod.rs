@@ -236,7 +236,7 @@ impl Effects {
         if self.found_no_traffic {
             Some("the system sent no packets over the affected links")
         } else if self.found_no_data {
-            Some("the data directory had no files to erase")
+            Some("the node had written no file in its data directory")
         } else if self.disk_requests == Some(0) {
             Some("the disks rejected or delayed no request of a node")
         } else if self.has_failed_allocation == Some(false) && !self.has_failed_load {

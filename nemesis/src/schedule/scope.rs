@@ -84,7 +84,7 @@ impl Scope {
                 "it does not affect the links between nodes; name one group"
             }
             Self::Links(..) | Self::Clients(_) if needs_three_sides => {
-                "its shape needs one group; use one, halves, isolated-leader or one-way"
+                "it needs a single group; use one, halves, isolated-leader or one-way"
             }
             _ => return Ok(()),
         })
@@ -382,7 +382,7 @@ mod tests {
             ("kill:wipe@db.server", "only kill and pause"),
             ("kill:one@app/db", "name one group"),
             ("partition:one@cache", "app/cache, db/cache, clients/cache"),
-            ("partition:bridge@app/db", "its shape needs one group"),
+            ("partition:bridge@app/db", "it needs a single group"),
             ("pause:minority@app", "too few nodes"),
             ("loss:10-percent@clients", "only partition"),
             ("upgrade:forward@db", "omit the scope"),

@@ -23,6 +23,7 @@ pub(crate) struct Group {
     /// See [`GroupPlan`] for these.
     pub(crate) awaited: Vec<Node>,
     pub(crate) set_up: Vec<Task>,
+    pub(crate) after_forming: Vec<Task>,
     pub(crate) logs: Vec<(Node, PathBuf)>,
     pub(crate) fails_over: bool,
     pub(crate) driver: Option<&'static dyn Driver>,
@@ -52,6 +53,7 @@ impl Group {
                 .collect(),
             name: plan.name,
             set_up: plan.set_up,
+            after_forming: plan.after_forming,
             fails_over: plan.fails_over,
             driver,
             has_leader: has_leader.unwrap_or_default(),

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splitbrain_nemesis::facility::Facility;
-use splitbrain_nemesis::schedule::{
-    FaultKind, FaultVariant, Intervals, Mixture, Schedule, ScheduledFault, UpgradeVariant,
-};
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Intervals, Mixture, Schedule, UpgradeVariant};
 use splitbrain_systems::System;
 
 use super::actions::name_actions;
@@ -239,8 +237,7 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
     assign_variants(test, &mut schedule)?;
     lengthen_one(&mut schedule, added_ms);
     time_scale::stretch(&mut schedule, factor);
-    let holds = scale.failover != Failover::Never && test.fault_time.is_none();
-    if holds && schedule.events.iter().any(ScheduledFault::removes_leader) {
+    if test.fault_time.is_none() && scale.awaits_failover(&schedule) {
         // Half of a limited run is left to the other faults.
         let limit = time_limit.filter(|_| scale.adapts());
         let most = limit.map_or(Duration::MAX, |limit| FAILOVER_WAIT_MIN.max(limit.0 / 2));
@@ -351,7 +348,7 @@ mod tests {
                     .schedule
                     .events
                     .iter()
-                    .map(ScheduledFault::duration)
+                    .map(splitbrain_nemesis::schedule::ScheduledFault::duration)
                     .max()
                     .unwrap();
                 assert!(seconds.contains(&longest.as_secs()), "{options}: {longest:?}");

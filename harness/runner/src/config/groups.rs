@@ -30,7 +30,11 @@ impl Test {
         let groups = spec
             .node_groups(all.saturating_sub(spec.group_nodes(true)))
             .into_iter();
-        let group = |(name, ids): (&str, Vec<_>)| NodeGroup::new(name, ids.iter().map(node).collect());
+        let group = |(name, ids): (&str, Vec<_>)| {
+            // In a scope, that word means the clients themselves.
+            let name = if name == "clients" { "clients-group" } else { name };
+            NodeGroup::new(name, ids.iter().map(node).collect())
+        };
         groups.map(group).collect()
     }
 
@@ -39,7 +43,12 @@ impl Test {
         self.node_groups().len() > 1 && self.system().is_ok_and(|system| !system.properties().has_leader)
     }
 
-    /// The same for the results, which list no sole group. `links` are the pairs that exchanged packets.
+    /// Whether a run observes which groups communicate. That needs iptables, which a run without network faults may lack.
+    pub(crate) fn counts_packets(&self) -> bool {
+        self.nemesis.iter().any(|kind| kind.strikes_the_network())
+    }
+
+    /// The groups for the results, which list no sole group. `links` are the pairs that exchanged packets.
     pub(crate) fn group_records(&self, links: &[(String, String)]) -> Vec<GroupRecord> {
         let groups = Some(self.node_groups()).filter(|groups| groups.len() > 1);
         let names = |nodes: &[Node]| nodes.iter().map(|node| node.name(self.first_node())).collect();
@@ -70,7 +79,7 @@ impl Test {
             .flat_map(|group| group.peers.iter().map(|peer| (group.name.clone(), peer.clone())));
         let mut test = self.clone();
         test.traffic = (!observed.is_empty()).then(|| Traffic {
-            links: links.collect(),
+            links: Some(links.collect()),
             completed: Vec::new(),
         });
         super::sequence::schedule(&test, &TimeScale::of(self)?, None, 0)
@@ -121,14 +130,15 @@ impl Test {
     /// each group is assumed to communicate with itself and with the first.
     pub(super) fn covered_groups(&self) -> Result<(Vec<NodeGroup>, BTreeSet<(usize, usize)>)> {
         let mut groups = self.fault_groups()?;
-        let Some(Traffic { links, completed }) = &self.traffic else {
+        let traffic = self.traffic.as_ref();
+        groups.retain(|group| traffic.is_none_or(|it| !it.completed.contains(&group.name)));
+        let Some(links) = traffic.and_then(|it| it.links.as_ref()) else {
             let has_links =
                 |(first, second): &(usize, usize)| first != second || groups[*first].nodes.len() > 1;
             let links = (0..groups.len()).flat_map(|index| [(0, index), (index, index)]);
             let links = links.filter(has_links).collect();
             return Ok((groups, links));
         };
-        groups.retain(|group| !completed.contains(&group.name));
         let index = |name: &String| groups.iter().position(|group| group.name == *name);
         let links = links
             .iter()
@@ -143,8 +153,8 @@ impl Test {
 /// What a run observed of its groups before the first fault.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Traffic {
-    /// The pairs of groups that exchanged packets.
-    pub(crate) links: Vec<(String, String)>,
+    /// The pairs of groups that exchanged packets, if the run counts them.
+    pub(crate) links: Option<Vec<(String, String)>>,
     /// The groups without clients in which a node had exited for good.
     pub(crate) completed: Vec<String>,
 }
@@ -185,6 +195,17 @@ pub(super) fn requested_variants(test: &Test) -> Result<Vec<FaultVariant>> {
     for request in Request::split(&test.nemesis, &test.fault_variants) {
         if request.scope.is_some() && test.is_external() {
             return Err(Failure::Usage(NO_SCOPES.to_owned()));
+        }
+        // Without a scope, the leader is that of the first group. Released tests of a system without any leader get a random node.
+        let has_leader = groups.iter().any(|group| group.has_leader);
+        let unscoped = request
+            .variants
+            .iter()
+            .filter(|it| request.scope.is_none() && it.aims_at_leader());
+        for variant in unscoped.filter(|it| !groups[0].has_leader && (has_leader || it.erases_data())) {
+            let checked = variant.within(Scope::group(&groups[0].name)).check_scope(&groups);
+            let name = format!("{}:{}", variant.kind(), variant.name());
+            checked.map_err(|problem| Failure::Usage(format!("{name} is impossible: {problem}")))?;
         }
         for kind in &request.kinds {
             variants.extend(request.scoped(*kind, &groups).map_err(Failure::Usage)?);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::{Schedule, ScheduledFault, Sequence};
+use splitbrain_nemesis::schedule::{Schedule, Sequence};
 
 use super::actions::name_actions;
 use super::defaults::TIME_LIMIT_DEFAULT;
@@ -94,7 +94,7 @@ pub(super) fn schedule(
         (sequence.generate(mix_seed(test.seed, "nemesis"), end_ms)).map_err(contradiction)?;
     name_actions(&mut schedule, system)?;
     // A replay of the stored schedule must see a failover too.
-    if scale.failover != Failover::Never && schedule.events.iter().any(ScheduledFault::removes_leader) {
+    if scale.awaits_failover(&schedule) {
         schedule.failover_wait_ms = Some(Span(scale.failover_wait()).as_millis());
     }
     Ok(schedule)

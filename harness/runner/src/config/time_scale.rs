@@ -108,6 +108,12 @@ impl TimeScale {
         failover_time > BASE_FAILOVER.mul_f64(self.stretch() * TOLERANCE)
     }
 
+    /// Whether a schedule has a fault that is held for a failover, of the nodes with clients or in its scope.
+    pub(crate) fn awaits_failover(&self, schedule: &Schedule) -> bool {
+        let mut removing = schedule.events.iter().filter(|it| it.removes_own_leader());
+        removing.any(|it| self.failover != Failover::Never || it.variant.scope().is_some())
+    }
+
     /// How long a fault is held for a failover.
     #[must_use]
     pub fn failover_wait(&self) -> Duration {

@@ -4,6 +4,7 @@ pub(crate) mod actions;
 pub(crate) mod clocks;
 mod control;
 pub(crate) mod failovers;
+mod group_holds;
 mod holding;
 pub(crate) mod nemesis;
 mod pacing;

@@ -19,8 +19,9 @@ use splitbrain_workloads::ops::Interruption;
 use super::actions::Administrator;
 use super::control::Applying;
 use super::failovers::{Failovers, Succession};
+use super::group_holds::GroupHolds;
 use super::holding::Holder;
-use super::pacing::{self, AFTER_TAKEOVER, Observer, Pacer, REPEAT_TIME, Serving};
+use super::pacing::{self, Observer, Pacer, REPEAT_TIME, Serving};
 use super::quiet::Quiet;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::recovery::recovery_time;
@@ -29,7 +30,7 @@ use crate::config::generate;
 use crate::config::groups::Traffic;
 use crate::config::sequence::has_own_timing;
 use crate::config::test_file::Test;
-use crate::config::time_scale::{FAILOVER_WAIT, Failover, LONG_FAULT, TimeScale};
+use crate::config::time_scale::{FAILOVER_WAIT, Failover, TimeScale};
 use crate::failure::host;
 use crate::history::{Clock, NemesisLog, restarts};
 use crate::load::Load;
@@ -58,8 +59,7 @@ struct Observed<'a> {
     context: &'a Context,
     /// Without a known leader: the fault that interrupted the updates, and when they resumed.
     outage: Cell<Option<(u32, Option<u64>)>>,
-    /// The last fault during which a group without clients got a new leader, and when that was first seen.
-    election: Cell<Option<(u32, u64)>>,
+    groups: GroupHolds<'a>,
 }
 
 impl Observer for Observed<'_> {
@@ -94,24 +94,7 @@ impl Observer for Observed<'_> {
     }
 
     fn awaits_group(&self, held: Held<'_>) -> Option<bool> {
-        let group = self.context.view.group_of(*held.nodes.first()?)?;
-        if !held.event.removes_own_leader() || group.nodes.len() < 2 {
-            return None;
-        }
-        let (id, now_ns) = (held.event.id, self.now_ns());
-        let has_successor = group.leaders().iter().any(|node| !held.nodes.contains(node));
-        let known = self.election.get().filter(|(fault, _)| *fault == id);
-        self.election.set(known.or(has_successor.then_some((id, now_ns))));
-        let (since_ns, wait) = match self.election.get() {
-            None if group.fails_over => (held.start_ns, FAILOVER_WAIT),
-            None => (held.start_ns, LONG_FAULT),
-            // The other groups need some time to find the new leader.
-            Some((_, at_ns)) => match self.context.failovers.others_acknowledged(&[], at_ns) {
-                Some(false) => (at_ns, REPEAT_TIME),
-                _ => (at_ns, 2 * AFTER_TAKEOVER),
-            },
-        };
-        Some(Duration::from_nanos(now_ns - since_ns) < wait)
+        self.groups.awaits_successor(held, self.now_ns(), FAILOVER_WAIT)
     }
 
     fn are_groups_settled(&self) -> bool {
@@ -207,8 +190,7 @@ impl Context {
                 .any(|it| self.cluster.processes().has_completed(*it))
         };
         test.traffic = Some(Traffic {
-            links: network
-                .linked_groups()
+            links: (test.counts_packets().then(|| network.linked_groups()).transpose())
                 .map_err(|error| host("counting packets", &error))?,
             completed: (1..groups.len()).filter(has_completed).map(name).collect(),
         });
@@ -219,6 +201,21 @@ impl Context {
         )?;
         (test.schedule, test.time_limit) = (generated.schedule, generated.time_limit);
         Ok(test)
+    }
+
+    /// See [`GroupHolds`]. The pacer of the default schedule awaits the failovers of groups itself.
+    fn decide_groups(&self, step: Step<'_>, schedule: &Schedule, cluster: &Observed<'_>) -> Option<Hold> {
+        let is_served = || match pacing::serving(step.waited, cluster) {
+            Serving::Untested => step.waited >= self.test.op_timeout.0 + REPEAT_TIME,
+            serving => serving == Serving::All,
+        };
+        let limit = || recovery_time(self.administrator.system, &self.scale, self.start_up) + REPEAT_TIME;
+        cluster.groups.decide_wipe(step, is_served, limit).or_else(|| {
+            let wait_ms = schedule.failover_wait_ms.filter(|_| !self.test.is_paced)?;
+            cluster
+                .groups
+                .decide_failover(step.healed()?, cluster.now_ns(), wait_ms)
+        })
     }
 
     /// In a generated schedule with fixed times, a node of a user's system gets the recovery time before a fault restarts it.
@@ -291,9 +288,9 @@ impl Context {
         let observed = Observed {
             context: &self,
             outage: Cell::new(None),
-            election: Cell::new(None),
+            groups: GroupHolds::new(&self.view, &self.failovers),
         };
-        let mut held_before = Duration::ZERO;
+        let (mut held_before, is_application) = (Duration::ZERO, self.test.is_application());
         let mut control = self
             .test
             .control
@@ -308,8 +305,13 @@ impl Context {
             let mut hold = |step: Step<'_>| {
                 // After a crash the run cannot pass, and the other nodes may be no quorum.
                 let has_crash = !log.state().crashed.is_empty();
-                let held = step.healed().filter(|held| held.event.removes_leader());
-                let decision = match (&mut pacer, held) {
+                let held = step
+                    .healed()
+                    .filter(|held| held.event.removes_leader() && !is_application);
+                let for_groups = self
+                    .decide_groups(step, &schedule, &observed)
+                    .filter(|_| !has_crash);
+                let decision = for_groups.unwrap_or_else(|| match (&mut pacer, held) {
                     (Some(pacer), _) => pacer.decide(step, has_crash, &observed),
                     (None, Some(held)) if !has_crash => {
                         let now_ns = clock.now_ns();
@@ -319,7 +321,7 @@ impl Context {
                     }
                     (None, None) if !has_crash => self.decide_restart(step, &schedule, &observed),
                     (None, _) => Hold::Release,
-                };
+                });
                 let mut state = log.state();
                 state.held = held_before + step.waited;
                 state.awaited = match (decision, step.active) {
@@ -340,7 +342,7 @@ impl Context {
                     Event::Stopped { stop_ns, .. } => (false, Some(*stop_ns)),
                     other => (matches!(other, Event::Started { .. }), None),
                 };
-                let interruption = interruption(&event, &schedule).filter(|_| self.test.is_application());
+                let interruption = interruption(&event, &schedule).filter(|_| is_application);
                 self.load.generator().expect_interruption(interruption);
                 log.take(event, events);
                 if is_start {
@@ -374,13 +376,18 @@ impl Context {
     }
 }
 
-/// If this event begins a delay, how the fault that follows will interrupt the delayed requests.
+/// How long the load may be adapted to a fault before it begins.
+const ANNOUNCEMENT_MS_MAX: u64 = 2_000;
+
+/// If this event begins a delay, how a fault that follows shortly will interrupt the delayed requests.
 fn interruption(event: &Event, schedule: &Schedule) -> Option<Interruption> {
     let Event::Started { id, variant, .. } = event else {
         return None;
     };
-    let next = schedule.events.iter().find(|fault| fault.id == id + 1)?;
-    (variant.kind() == FaultKind::Delay).then_some(match next.variant.kind() {
+    let fault = |id| schedule.events.iter().find(|fault| fault.id == id);
+    let (delay, next) = (fault(*id)?, fault(id + 1)?);
+    let is_imminent = next.start_ms < delay.stop_ms.min(delay.start_ms + ANNOUNCEMENT_MS_MAX);
+    (variant.kind() == FaultKind::Delay && is_imminent).then_some(match next.variant.kind() {
         FaultKind::Partition => Interruption::LostResponse,
         _ => Interruption::Stall,
     })

@@ -11,7 +11,7 @@ use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::failure::Result;
 use crate::verdict::evidence::{self, Observed, condition};
-use crate::verdict::{corruption, elections, reach, suite, upgrades};
+use crate::verdict::{corruption, elections, group_failovers, reach, suite, upgrades};
 
 /// Also records in `faults` which had no effect.
 pub(super) fn collect(
@@ -24,6 +24,9 @@ pub(super) fn collect(
     let after = &recorded.after;
     let mut all = of_load(test, recorded, &examined.run.history, faults)?;
     all.extend(elections::condition(test, nemesis));
+    if after.interrupted.is_none() && after.broken.is_none() {
+        all.extend(group_failovers::conditions(test, faults, nemesis)?);
+    }
     all.extend(suite::conditions(test, &after.suite, faults));
     if let Some(required) = test.availability {
         let met = "enough requests succeeded without waiting for a fault to end";

@@ -132,6 +132,9 @@ impl SetUp<'_> {
             self.prepare(&group.name, driver, &group.addrs).await?;
             self.wait_for_roles(group, driver).await?;
         }
+        for task in &group.after_forming {
+            self.execute("set-up", task, self.cluster.directory()).await?;
+        }
         let marked = group.mark_formed();
         marked.map_err(|error| crate::failure::host("recording that a group is ready", &error))
     }
@@ -155,7 +158,10 @@ impl SetUp<'_> {
                     )),
                 }
             }
-            problems.extend((group.has_leader && leaders != 1).then(|| format!("{leaders} nodes lead")));
+            problems.extend(
+                (group.has_leader && leaders != 1)
+                    .then(|| format!("{leaders} nodes report that they are the leader")),
+            );
             let Some(problem) = problems.first() else {
                 return Ok(());
             };

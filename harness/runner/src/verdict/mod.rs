@@ -10,6 +10,7 @@ pub(crate) mod elections;
 pub mod evidence;
 pub(crate) mod exits;
 pub(crate) mod findings;
+pub(crate) mod group_failovers;
 pub(crate) mod limits;
 pub(crate) mod reach;
 pub(crate) mod service;

@@ -155,6 +155,7 @@ impl Observed<'_> {
     pub(crate) fn conditions(&self, faults: &[FaultRecord]) -> impl Iterator<Item = Condition> {
         let all = [
             self.reached(faults),
+            self.scopes(faults),
             self.running(faults),
             self.syncs(faults),
             self.possibly_elsewhere(faults),
@@ -220,6 +221,32 @@ impl Observed<'_> {
             let fixes = BTreeSet::from_iter(idle.iter().map(|it| self.fix(it)));
             format!("{}; or omit the fault", Vec::from_iter(fixes).join("; "))
         })
+    }
+
+    /// A scope that only a schedule names may have been generated, so it is a limit if none of its faults had an effect.
+    fn scopes(&self, faults: &[FaultRecord]) -> Condition {
+        let scope = |fault: &FaultRecord| variant(fault)?.scope();
+        let mut seen = BTreeSet::from_iter(
+            faults
+                .iter()
+                .filter(|it| it.no_effect.is_none())
+                .filter_map(scope),
+        );
+        seen.extend(self.test.fault_variants.iter().filter_map(|it| it.scope()));
+        let problem = |fault: &FaultRecord| {
+            let scope = scope(fault).filter(|it| seen.insert(*it))?;
+            Some(format!(
+                "no fault of the scope {scope} had an effect, because {}",
+                fault.no_effect.as_ref()?
+            ))
+        };
+        let problems = Vec::from_iter(faults.iter().filter_map(problem));
+        Condition {
+            required: false,
+            ..condition("scopes-reached", "", &problems, || {
+                "use a scope with traffic, or longer faults".to_owned()
+            })
+        }
     }
 
     fn fix(&self, fault: &FaultRecord) -> &'static str {

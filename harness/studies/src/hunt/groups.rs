@@ -29,8 +29,6 @@ const RUN_MS: u64 = 25_000;
 /// The least time between two episodes of the default schedule, and the time before, between and after them in these runs.
 const EPISODE_GAP_MS: u64 = 700;
 const REST_MS: u64 = 1_500;
-/// A hunt measures only the failover of the nodes with clients. Most other systems need less than this at their stock settings.
-const GROUP_FAILOVER_MS: u64 = 15_000;
 /// Once every episode has had a turn, one run in this many is of this kind.
 const TURNS: usize = 3;
 
@@ -153,26 +151,12 @@ fn episodes(schedule: &Schedule) -> VecDeque<Schedule> {
         let episode = episodes.back_mut().expect("one was just added");
         episode.failover_wait_ms = episode
             .failover_wait_ms
-            .or(schedule.failover_wait_ms.filter(|_| fault.removes_leader()));
+            .or(schedule.failover_wait_ms.filter(|_| fault.removes_own_leader()));
         episode.events.push(ScheduledFault {
             start_ms: fault.start_ms - start_ms,
             stop_ms: fault.stop_ms - start_ms,
             ..fault.clone()
         });
-    }
-    for episode in &mut episodes {
-        let awaits_group =
-            |it: &&ScheduledFault| it.awaits_takeover() && it.removes_own_leader() && !it.removes_leader();
-        let Some(at_ms) = episode.events.iter().find(awaits_group).map(|it| it.start_ms) else {
-            continue;
-        };
-        let times = episode
-            .events
-            .iter_mut()
-            .flat_map(|it| [&mut it.start_ms, &mut it.stop_ms]);
-        times
-            .filter(|ms| **ms > at_ms + EPISODE_GAP_MS)
-            .for_each(|ms| *ms += GROUP_FAILOVER_MS);
     }
     episodes
 }
@@ -200,7 +184,7 @@ mod tests {
                 .schedule
                 .events
                 .iter()
-                .filter(|it| it.duration().as_secs() >= 15);
+                .filter(|it| it.removes_own_leader() && trial.schedule.failover_wait_ms.is_some());
             long.extend(faults.map(|it| it.variant.to_string()));
         }
         for group in ["config", "shard-a", "shard-b"] {

@@ -32,6 +32,8 @@ pub struct GroupPlan {
     pub awaited: Vec<NodeId>,
     /// The commands that form it, before its driver does.
     pub set_up: Vec<Task>,
+    /// The commands of the file that includes it, which need a working system.
+    pub after_forming: Vec<Task>,
     /// The log files of an included system.
     pub logs: Vec<(NodeId, PathBuf)>,
     /// Whether another node takes over when its leader fails.
@@ -194,10 +196,11 @@ impl SystemSpec {
         let mut after_start = Vec::new();
         for (name, task) in self.after_start_tasks(&hosts, members)? {
             let is_early = |group: &&mut GroupPlan| Some(&*group.name) == name && !group.awaited.is_empty();
-            let early = groups.iter_mut().find(is_early);
-            early
-                .map_or(&mut after_start, |group| &mut group.set_up)
-                .push(task);
+            match groups.iter_mut().find(is_early) {
+                Some(group) if self.is_included(&group.name) => group.after_forming.push(task),
+                Some(group) => group.set_up.push(task),
+                None => after_start.push(task),
+            }
         }
         // A group of an included system may be awaited only by this file.
         for group in groups.iter_mut().skip(1) {
@@ -261,6 +264,7 @@ impl SystemSpec {
             nodes,
             processes,
             set_up: Vec::new(),
+            after_forming: Vec::new(),
             logs: Vec::new(),
             client,
         }

@@ -110,7 +110,7 @@ fn mounts(nodes: &[NodePlan], index: usize, with_faults: usize) -> Result<Vec<Mo
     Ok(volumes::place(nodes, index, with_faults, &declared))
 }
 
-/// The host names of the containers that are subject to faults but keep nothing on their disks, and whether no node with clients does.
+/// The host names of the containers that are subject to faults but keep nothing on their disks, and whether none of them does.
 pub(crate) fn without_volumes(test: &Test) -> (Vec<String>, bool) {
     let (nodes, with_faults) = (sample(test).unwrap_or_default(), test.all_nodes().len());
     let (mut names, mut is_used) = (Vec::new(), nodes.is_empty());
@@ -129,7 +129,7 @@ pub(crate) fn without_volumes(test: &Test) -> (Vec<String>, bool) {
         let uses_disk = node.container.is_none()
             || texts.any(|text| text.contains(&*node.data.to_string_lossy()))
             || mounts(&nodes, index, with_faults).is_ok_and(|mounts| mounts.iter().any(is_on_disk));
-        is_used |= uses_disk && index < test.layout().voters;
+        is_used |= uses_disk;
         names.extend((!uses_disk).then(|| node.hostname().to_owned()));
     }
     (names, !is_used)

@@ -145,7 +145,7 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
 }
 
 /// Empties a directory durably, so that no power failure brings back the old data. Returns the number of its entries.
-pub(in crate::cluster) fn erase(directory: &Path) -> io::Result<usize> {
+pub(in crate::cluster) fn erase(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     let entries = fs::read_dir(directory)?.collect::<io::Result<Vec<_>>>()?;
     for entry in &entries {
@@ -154,7 +154,7 @@ pub(in crate::cluster) fn erase(directory: &Path) -> io::Result<usize> {
             false => fs::remove_file(entry.path())?,
         }
     }
-    File::open(directory)?.sync_all().map(|()| entries.len())
+    File::open(directory)?.sync_all()
 }
 
 /// Makes the files of a new member as durable as on a machine that was provisioned before it joined.

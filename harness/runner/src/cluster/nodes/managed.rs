@@ -169,8 +169,7 @@ impl Builder<'_> {
         });
         let network = network.with_workloads(workloads?.into_iter().map(Node).collect());
         let mut network = network.with_groups(test.fault_groups()?);
-        // Only network faults depend on the traffic, and a run without them needs no iptables.
-        if network.groups().len() > 1 && test.nemesis.iter().any(|kind| kind.strikes_the_network()) {
+        if network.groups().len() > 1 && test.counts_packets() {
             let counted = network.count_packets();
             counted.map_err(|error| host("counting the packets between the groups", &error))?;
         }

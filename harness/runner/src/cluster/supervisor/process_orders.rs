@@ -40,7 +40,7 @@ pub(crate) fn give(dir: &Path, indexes: &[usize], order: ProcessOrder) -> Respon
     orders.extend(indexes.iter().map(|index| (*index, (serial, order))));
     let json = serde_json::to_vec(&orders).expect("orders are plain data");
     exec::write_atomically(&dir.join(ORDERS), &json)
-        .map_err(|error| format!("cannot get the order: {error}"))?;
+        .map_err(|error| format!("cannot send the request to its supervisor: {error}"))?;
     let deadline = Instant::now() + real(TIMEOUT);
     while Instant::now() < deadline {
         let mut states: ByProcess<String> = read(&dir.join(CONFIRMATIONS));
@@ -50,7 +50,10 @@ pub(crate) fn give(dir: &Path, indexes: &[usize], order: ProcessOrder) -> Respon
         }
         thread::sleep(real(POLL) / 5);
     }
-    Err(format!("did not follow the order within {} s", TIMEOUT.as_secs()))
+    Err(format!(
+        "its supervisor did not confirm the request within {} s; reduce the load on the host",
+        TIMEOUT.as_secs()
+    ))
 }
 
 /// What a supervisor has done to its processes.
