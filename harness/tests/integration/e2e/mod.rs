@@ -17,6 +17,7 @@ mod evidence;
 mod existing_clusters;
 mod fault_effects;
 mod findings;
+mod groups;
 mod hunt;
 mod long_runs;
 mod maelstrom;
