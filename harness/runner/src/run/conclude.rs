@@ -349,6 +349,7 @@ impl<'a> Conclusion<'a> {
         all.extend(crashes::unwatched_limit(&self.recorded.log.state().unwatched));
         all.extend(limits::of_http());
         all.extend(limits::of_replaced_keys(test, self.examined.counts.total));
+        all.extend(limits::of_counter(test, self.examined.counts.info));
         all.extend(self.recorded.after.client_exception.clone());
         if test.has_own_workload() {
             all.extend(secrets::short_secret_limit());

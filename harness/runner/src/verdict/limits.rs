@@ -1,6 +1,7 @@
 //! What the configuration of a run keeps out of its test.
 
 use nix::libc::SIGSEGV;
+use splitbrain_checker::model::BuiltIn;
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::faults::Effects;
 use splitbrain_nemesis::process::{Death, reported_signal};
@@ -12,6 +13,7 @@ use crate::cluster::container;
 use crate::config::minority::partial_replicas;
 use crate::config::test_file::Test;
 use crate::config::voids_trust_in_clocks;
+use crate::workload::Model;
 
 pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
     let mut limits = settings(test);
@@ -82,6 +84,16 @@ fn leader_of_other_data(test: &Test) -> Option<Limit> {
         let advice = format!("use {scope} in the workload, or add a `status` with `leader` to [client]");
         Limit::of_configuration("leader-scope", detail, Some(advice))
     })
+}
+
+/// All increments of a counter look alike, so one without an outcome can hide another that was lost or applied twice.
+pub(crate) fn of_counter(test: &Test, indeterminate: u64) -> Option<Limit> {
+    let is_counter = matches!(test.ops()?.model, Model::BuiltIn(BuiltIn::Counter));
+    let detail = format!(
+        "up to {indeterminate} lost or duplicated updates are undetectable, because as many have no outcome"
+    );
+    let advice = "use the workload set or register, whose updates are unique".to_owned();
+    (is_counter && indeterminate > 0).then(|| Limit::of_run("counter-range", detail, Some(advice)))
 }
 
 /// Maelstrom limits the requested writes of a key, so the failed writes of an outage can replace every key.
@@ -256,5 +268,16 @@ mod tests {
         let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
         let is_reported = |requests| of_replaced_keys(&test, requests).is_some();
         assert_eq!([99, 100].map(is_reported), [false, true]);
+    }
+
+    #[test]
+    fn a_counter_with_indeterminate_updates_has_a_limit() {
+        let limit = |workload, indeterminate| {
+            let line = format!("splitbrain run --system mongodb --workload {workload}");
+            let options = TestOptions::from_command(&line).unwrap();
+            of_counter(&configure(options).unwrap(), indeterminate)
+        };
+        assert!(limit("counter", 7).unwrap().detail.starts_with("up to 7 lost"));
+        assert!(limit("counter", 0).or(limit("set", 7)).is_none());
     }
 }
