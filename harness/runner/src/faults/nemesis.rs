@@ -12,6 +12,7 @@ use splitbrain_nemesis::conductor::{
 };
 use splitbrain_nemesis::faults::Arena;
 use splitbrain_nemesis::membership::Membership;
+use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::Nodes as _;
 use splitbrain_nemesis::schedule::{FaultKind, Schedule};
 use splitbrain_workloads::ops::Interruption;
@@ -203,6 +204,24 @@ impl Context {
         Ok(test)
     }
 
+    /// What the progress line says after the faults are healed. A long wait names an operation that still fails.
+    fn awaited_service(&self, waited: Duration) -> String {
+        let unserved = || {
+            self.load
+                .unserved(&self.cluster, &self.view, self.clock().now_ns())
+                .1
+        };
+        let pending = (waited > REPEAT_TIME).then(unserved).unwrap_or_default();
+        let Some(failing) = pending.iter().find(|it| it.failures > 0 && !it.has_moved) else {
+            return "awaiting recovery".to_owned();
+        };
+        let key = failing
+            .key
+            .map_or_else(String::new, |key| format!(" of key {key}"));
+        let node = Node(failing.node as u16 + 1).name(self.test.first_node());
+        format!("awaiting {}{key} at {node}", failing.operation.name)
+    }
+
     /// See [`GroupHolds`]. The pacer of the default schedule awaits the failovers of groups itself.
     fn decide_groups(&self, step: Step<'_>, schedule: &Schedule, cluster: &Observed<'_>) -> Option<Hold> {
         let is_served = || match pacing::serving(step.waited, cluster) {
@@ -322,13 +341,13 @@ impl Context {
                     (None, None) if !has_crash => self.decide_restart(step, &schedule, &observed),
                     (None, _) => Hold::Release,
                 });
-                let mut state = log.state();
-                state.held = held_before + step.waited;
-                state.awaited = match (decision, step.active) {
-                    (Hold::Keep, []) => Some("awaiting recovery"),
-                    (Hold::Keep, _) => Some("awaiting failover"),
+                let awaited = match (decision, step.active) {
+                    (Hold::Keep, []) => Some(self.awaited_service(step.waited)),
+                    (Hold::Keep, _) => Some("awaiting failover".to_owned()),
                     _ => None,
                 };
+                let mut state = log.state();
+                (state.held, state.awaited) = (held_before + step.waited, awaited);
                 state.time_limit = Some(holder.test.time_limit.0);
                 if decision != Hold::Keep {
                     held_before = state.held;

@@ -45,7 +45,7 @@ pub(crate) struct State {
     pub(crate) unwatched: Vec<Node>,
     /// How long the schedule has waited for the cluster, and what it waits for now.
     pub(crate) held: Duration,
-    pub(crate) awaited: Option<&'static str>,
+    pub(crate) awaited: Option<String>,
     /// The time limit that goes with a regenerated schedule.
     pub(crate) time_limit: Option<Duration>,
     /// What the control of the run did, or why it failed.
@@ -229,7 +229,7 @@ impl NemesisLog {
         let active = state
             .active()
             .map(|fault| format!("{} {}", fault.kind, fault.variant));
-        let holding = state.awaited.map(str::to_owned);
+        let holding = state.awaited.clone();
         let crashed = state.crashed.iter().map(|node| format!("{node} crashed"));
         active.chain(holding).chain(crashed).collect()
     }
