@@ -19,6 +19,9 @@ use crate::names;
 /// The name of the only group of a system without a file.
 const ONLY_GROUP: &str = "app";
 
+/// Pairs of groups, by their positions.
+type Links = BTreeSet<(usize, usize)>;
+
 impl Test {
     /// Each group with its nodes, including the exempt ones. The first has the nodes with clients.
     #[must_use]
@@ -128,7 +131,7 @@ impl Test {
 
     /// The groups that the default schedule covers, and the pairs of them that communicate. Until a run has observed that,
     /// each group is assumed to communicate with itself and with the first.
-    pub(super) fn covered_groups(&self) -> Result<(Vec<NodeGroup>, BTreeSet<(usize, usize)>)> {
+    pub(super) fn covered_groups(&self) -> Result<(Vec<NodeGroup>, Links)> {
         let mut groups = self.fault_groups()?;
         let traffic = self.traffic.as_ref();
         groups.retain(|group| traffic.is_none_or(|it| !it.completed.contains(&group.name)));

@@ -221,7 +221,8 @@ impl SystemSpec {
                 self.groups.extend(groups);
             }
         }
-        self.unname_group(&self.main_group().to_owned());
+        let main = self.main_group().to_owned();
+        self.unname_group(&main);
         // The stored form of a released file stays the same.
         let is_released = |table: &GroupTable| {
             let released = GroupTable {
