@@ -271,7 +271,7 @@ impl Nemesis {
         self.stop.request();
     }
 
-    /// Injects no more faults, and heals the active ones once they have settled. An action is still undone.
+    /// Injects no more faults, and heals the active ones once they have settled. An action is still reverted.
     pub(crate) fn drain(&self) {
         self.stop.request_drain();
     }

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{self, MissedTickBehavior};
 
+use super::monitor::Ended;
 use super::progress::Progress;
 use super::service_wait::ServiceWait;
 use super::sources::Sources;
@@ -85,8 +86,6 @@ pub(super) struct Stage<'a> {
     pub(super) recovering: std::path::PathBuf,
     /// See [`RunFolder::end_of_load`](crate::store::RunFolder::end_of_load). `None` if the load must be complete.
     pub(super) end_of_load: Option<std::path::PathBuf>,
-    /// Whether that file has ended the load.
-    pub(super) is_shortened: bool,
 }
 
 /// What is known after the live part, beside the files.
@@ -150,7 +149,7 @@ pub(super) struct Aftermath {
     pub(super) weights: Weights,
     /// Whether a signal ended it early.
     pub(super) interrupted: Option<Exit>,
-    /// See [`Stage::is_shortened`].
+    /// Whether [`Stage::end_of_load`] has ended the load.
     pub(super) is_shortened: bool,
     /// The violation that ended it early, if one did.
     pub(super) broken: Option<Broken>,
@@ -227,6 +226,7 @@ impl Stage<'_> {
     pub(super) async fn execute(mut self) -> Aftermath {
         let clock = self.pen.clock();
         let mut after = Aftermath {
+            is_shortened: false,
             cluster_start_ns: clock.now_ns(),
             load_start_ns: None,
             load_end_ns: 0,
@@ -258,7 +258,6 @@ impl Stage<'_> {
             last_reads: None,
             weights: self.test.weights(),
             interrupted: None,
-            is_shortened: false,
             broken: None,
             suite: Outcome::default(),
         };
@@ -331,10 +330,11 @@ impl Stage<'_> {
             monitored = self.monitor(view, &load, &mut sources, &nemesis, changes.as_deref()) => monitored,
             never = service.watch(recovery_time.unwrap_or(Duration::MAX), &mut outage) => match never {},
         };
+        after.is_shortened = matches!(monitored, Ok(Ended::Shortened));
         // Heal first, so that the cluster can respond to the last requests.
         self.heal(view, nemesis, clocks, after).await;
         after.troubles.extend(changes.as_ref().and_then(|it| it.error()));
-        let polled = monitored.and_then(|()| self.poll(&mut sources));
+        let polled = monitored.and_then(|_| self.poll(&mut sources));
         let ending = Ending {
             view,
             load: &load,
@@ -445,7 +445,6 @@ impl Stage<'_> {
         })
         .await;
         let outcome = conducted.unwrap_or_else(|error| Err(error.to_string()));
-        after.is_shortened = self.is_shortened;
         let conducted = outcome.and_then(|mut outcome| {
             // A repetition must not have further faults, which could repair what these broke.
             if let Some(last) = self
@@ -454,7 +453,7 @@ impl Stage<'_> {
                 .iter()
                 .map(|it| it.id)
                 .max()
-                .filter(|_| self.is_shortened)
+                .filter(|_| after.is_shortened)
             {
                 outcome.test.end_after_fault(last, AFTERWARDS);
             }

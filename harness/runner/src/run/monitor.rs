@@ -25,6 +25,13 @@ use crate::load::Load;
 /// How long the load may exceed its time limit for late faults, such as a membership change that waits for a quorum.
 const LATE_FAULTS: Duration = Duration::from_secs(10);
 
+/// Why the load ended.
+pub(super) enum Ended {
+    /// See [`Stage::end_of_load`].
+    Shortened,
+    Otherwise,
+}
+
 impl Stage<'_> {
     /// Whether different digests of one version end the load.
     pub(super) fn has_diverged(&self, view: &View) -> bool {
@@ -57,7 +64,7 @@ impl Stage<'_> {
         sources: &mut Sources,
         nemesis: &Nemesis,
         changes: Option<&Engine>,
-    ) -> Result<()> {
+    ) -> Result<Ended> {
         let started = Instant::now();
         let unwatched = self.cluster.processes().with_unwatched_processes();
         self.log.state().unwatched = unwatched;
@@ -83,11 +90,11 @@ impl Stage<'_> {
             }
             let changing = changes.map_or(Duration::ZERO, |it| it.overtime(started + time_limit));
             if started.elapsed() >= load_lasts(time_limit, postponed + waits + changing, faults_ended) {
-                return Ok(());
+                return Ok(Ended::Otherwise);
             }
             tokio::select! {
-                _ = interrupted.wait_for(Option::is_some) => return Ok(()),
-                () = self.early.violation() => return Ok(()),
+                _ = interrupted.wait_for(Option::is_some) => return Ok(Ended::Otherwise),
+                () = self.early.violation() => return Ok(Ended::Otherwise),
                 () = time::sleep_until(started + time_limit), if started.elapsed() < time_limit => {}
                 now = ticks.tick() => {
                     let tally = self.pen.tally();
@@ -120,10 +127,12 @@ impl Stage<'_> {
                         && !self.log.state().crashed.is_empty();
                     if self.end_of_load.as_ref().is_some_and(|file| file.exists()) {
                         nemesis.drain();
-                        self.is_shortened = nemesis.is_finished() && !changes.is_some_and(Engine::is_replacing_servers);
+                        if nemesis.is_finished() && !changes.is_some_and(Engine::is_replacing_servers) {
+                            return Ok(Ended::Shortened);
+                        }
                     }
-                    if self.poll(sources)? || cannot_change || is_blocked || self.is_shortened || self.is_over(view, load, nemesis)? {
-                        return Ok(());
+                    if self.poll(sources)? || cannot_change || is_blocked || self.is_over(view, load, nemesis)? {
+                        return Ok(Ended::Otherwise);
                     }
                 }
             }

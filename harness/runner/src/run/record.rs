@@ -89,7 +89,6 @@ pub(super) fn stage<'a>(test: &'a Test, folder: &RunFolder) -> Result<(Stage<'a>
         client_errors: None,
         recovering: folder.recovering(),
         end_of_load: None,
-        is_shortened: false,
     };
     Ok((stage, recorder))
 }

@@ -85,7 +85,8 @@ impl<T: Clone> Stalls<T> {
         self.is_running || self.waiting.is_some()
     }
 
-    pub(crate) fn is_repeating(&self) -> bool {
+    /// Whether a stalled run is being repeated.
+    pub(crate) fn is_running(&self) -> bool {
         self.is_running
     }
 

@@ -89,7 +89,7 @@ impl Observed {
         let detail = format!("{runs} skipped episodes, because a node was slow to serve again");
         let slow = (self.slow_recoveries > 0).then(|| Limit::of_run("slow-recoveries", detail, None));
         let names = Vec::from_iter(self.shortened.iter().map(String::as_str)).join(", ");
-        let detail = format!("the end of the budget omitted the last faults of {names}");
+        let detail = format!("the end of the budget shortened a run of {names}");
         let shortened = (!names.is_empty()).then(|| Limit::of_run("interrupted-runs", detail, None));
         slow.into_iter().chain(shortened)
     }

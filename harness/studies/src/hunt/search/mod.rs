@@ -376,8 +376,7 @@ impl<'a> Search<'a> {
     fn end_on_time(&self) -> Result<()> {
         let has_finished_run = self.started > self.executor.running() as u64;
         let file = RunFolder::end_of_load(&self.directory.join(TRIED));
-        if has_finished_run && self.executor.left().is_zero() && !self.stalls.is_repeating() && !file.exists()
-        {
+        if has_finished_run && self.executor.left().is_zero() && !self.stalls.is_running() && !file.exists() {
             RunFolder::write(&file, b"")?;
         }
         Ok(())
