@@ -96,12 +96,16 @@ impl Search<'_> {
     /// Everything that its runs have observed, and the evidence that is missing.
     pub(in crate::hunt) fn assessment(&self, record: &Record) -> Assessment {
         let mut assessment = self.observed.assessment(record);
-        if self.needs_faults && record.found.is_none() && record.missing_evidence().is_none() {
+        // After a signal, neither the budget nor the configuration explains what is missing.
+        let could_pass = record.found.is_none()
+            && record.missing_evidence().is_none()
+            && self.executor.interrupted().is_none();
+        if self.needs_faults && could_pass {
             assessment
                 .gaps
                 .extend(self.effort.gap(record.seconds, record.only_crash_points));
         }
-        if record.found.is_none() && record.missing_evidence().is_none() {
+        if could_pass {
             assessment.gaps.extend(self.field.untested.gaps());
             for name in self.groups.iter().flat_map(Groups::untested_requests) {
                 let fix = format!("raise --budget, or see why with `run --nemesis {name}`");
