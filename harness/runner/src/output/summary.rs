@@ -144,7 +144,7 @@ fn title(results: &RunResults) -> String {
 }
 
 /// What the columns of the table mean.
-const LEGEND: &str = "stale/M: provably stale reads per million; worst: the longest that a read was behind";
+const LEGEND: &str = "stale/M: provably stale reads per million, excluding final reads; worst: the longest that a read was behind";
 
 /// The table of claims: what each read mode promises, whether it held, how stale it was, and what it cost. It fits
 /// 80 columns with the longest names that there are.
