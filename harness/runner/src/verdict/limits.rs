@@ -55,8 +55,8 @@ pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
 fn settings(test: &Test) -> Vec<Limit> {
     let limits = test.spec().map(|spec| spec.limits(&test.workload, &test.options));
     let limit = |(text, settings): (&str, Vec<String>)| {
-        let advice =
-            (!settings.is_empty()).then(|| format!("to remove this, add --option {}", settings.join(",")));
+        let option = crate::config::rerun::quoted(&settings.join(","));
+        let advice = (!settings.is_empty()).then(|| format!("to remove this, add --option {option}"));
         Limit::of_configuration("setting", text, advice)
     };
     limits.into_iter().flatten().map(limit).collect()
