@@ -106,6 +106,13 @@ fn fatal_line(lines: &[impl AsRef<str>]) -> Option<usize> {
     lines.iter().rposition(|line| is_fatal(line.as_ref()))
 }
 
+/// An exception that a Java program logged just before its last line, as ZooKeeper does before it calls `System.exit`.
+fn logged_exception(lines: &[String]) -> Option<usize> {
+    let at = lines.len().checked_sub(2)?;
+    let (class, _) = lines[at].split_once(": ")?;
+    (class.contains('.') && !class.contains(' ') && class.ends_with("Exception")).then_some(at)
+}
+
 /// The start of a usage text that follows an error about the arguments, as in Go. Python's `argparse` prints the error last.
 fn usage_line(lines: &[impl AsRef<str>]) -> Option<usize> {
     let is_usage = |line: &str| {
@@ -127,7 +134,7 @@ pub fn reason_for_exit(lines: &[String]) -> Option<String> {
 /// The panic or exception among the last lines of a process.
 #[must_use]
 pub fn fatal_message(lines: &[String]) -> Option<String> {
-    let at = fatal_line(lines)?;
+    let at = fatal_line(lines).or_else(|| logged_exception(lines))?;
     // Rust and C++ write the message on the next line.
     let continues = lines[at].ends_with(':') || lines[at].starts_with("terminate called");
     Some(match lines.get(at + 1).filter(|_| continues) {
@@ -176,6 +183,15 @@ mod tests {
             reason("starting\nusage: kv [-h]\nkv: error: bad -x"),
             "kv: error: bad -x"
         );
+    }
+
+    #[test]
+    fn an_exception_that_was_logged_just_before_the_exit_is_its_reason() {
+        let reason = |text: &str| reason_for_exit(&select_tail(text.lines(), 20)).unwrap();
+        let log =
+            "ERROR Exiting\njava.lang.IllegalStateException: gap\n\tat a.B.c(B.java:3)\nERROR Exit code 1";
+        assert_eq!(reason(log), "java.lang.IllegalStateException: gap");
+        assert_eq!(reason(&format!("{log}\nno license")), "no license");
     }
 
     #[test]
