@@ -34,7 +34,10 @@ impl OneLeader {
         let Words {
             elected, term: noun, ..
         } = self.words;
-        let what = format!("{first} and {node} were both {elected} in {noun} {term}");
+        let what = match first == node {
+            true => format!("{node} was {elected} in {noun} {term} both before and after a restart"),
+            false => format!("{first} and {node} were both {elected} in {noun} {term}"),
+        };
         Err(Broken {
             invariant: self.words.one_leader,
             what,
