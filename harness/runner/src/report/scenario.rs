@@ -1,8 +1,10 @@
-//! The faults of a run with triggers, in one sentence.
+//! The faults of a run, in one sentence.
 
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule, Scope};
+use splitbrain_reports::event_log::Cause;
 use splitbrain_reports::results::{FaultRecord, RunResults};
 
+use super::cause::named_faults;
 pub use crate::compat::results::{last_fault_before_failure, scenario};
 
 /// More faults make no readable sentence. `shrink` removes those that do not matter.
@@ -48,11 +50,28 @@ fn sentence(results: &RunResults, faults: &[FaultRecord]) -> Option<String> {
     if faults.len() > FAULTS_MAX || faults.iter().all(|fault| fault.trigger.is_none()) {
         return None;
     }
+    Some(clauses(results, faults))
+}
+
+/// The faults that the explanation of a run names, if it names any.
+#[doc(hidden)]
+#[must_use]
+pub fn describe_named_faults(results: &RunResults, cause: &Cause) -> Option<String> {
+    let named = named_faults(cause, results);
+    let share = match named.len() {
+        0 => return None,
+        count if count == results.faults.len() => String::new(),
+        count => format!(" ({count} of the run's {} faults)", results.faults.len()),
+    };
+    Some(clauses(results, named) + &share)
+}
+
+fn clauses<'a>(results: &RunResults, faults: impl IntoIterator<Item = &'a FaultRecord>) -> String {
     let clause = |fault: &FaultRecord| match &fault.trigger {
         Some(trigger) => format!("{} {trigger}", what(results, fault)),
         None => what(results, fault),
     };
-    Some(faults.iter().map(clause).collect::<Vec<_>>().join("; then "))
+    Vec::from_iter(faults.into_iter().map(clause)).join("; then ")
 }
 
 /// What a fault did, as a clause with the names of the groups.

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::results::{FaultRecord, RunResults};
 
 use super::Symptom;
+use crate::report::cause::is_restart;
 
 /// Types of fault, such as `kill`.
 pub(crate) type Faults = BTreeSet<String>;
@@ -17,21 +17,15 @@ const RECOVERY_NS: u64 = 10_000_000_000;
 
 /// The fault that restarted a node shortly before its crash. Other faults may have begun since.
 fn last_restart<'a>(finding: &Finding, preceding: &[&'a FaultRecord]) -> Option<&'a FaultRecord> {
-    use FaultKind::{CrashLoop, Kill, Power, Terminate, TornWrite};
     let node = finding
         .node
         .as_ref()
         .filter(|_| finding.kind == FindingKind::Crash)?;
     let since_ns = finding.time_ns?.saturating_sub(RECOVERY_NS);
-    let restarts = |fault: &FaultRecord| {
-        [CrashLoop, Kill, Power, Terminate, TornWrite]
-            .iter()
-            .any(|kind| kind.name() == fault.kind)
-    };
     let candidates = preceding
         .iter()
         .copied()
-        .filter(|it| restarts(it) && it.nodes.contains(node));
+        .filter(|it| is_restart(it) && it.nodes.contains(node));
     candidates
         .filter(|it| it.felt_ns().end >= since_ns)
         .max_by_key(|it| it.felt_ns().end)
@@ -43,6 +37,9 @@ pub(crate) struct Occurrence {
     pub(crate) symptom: Symptom,
     /// The finding, in a sentence.
     pub(crate) summary: String,
+    /// The finding's further sentences, such as the published bugs that it fits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) evidence: Vec<String>,
     /// The faults that were injected before the finding.
     pub(crate) preceding: Faults,
     /// Those of them that were in effect during its operations, or else the last one. For a crash, also the
@@ -65,6 +62,7 @@ impl Occurrence {
         Self {
             symptom,
             summary: summary.to_owned(),
+            evidence: Vec::new(),
             preceding,
             suspects,
             location: None,
@@ -113,6 +111,7 @@ impl Occurrence {
             .collect();
         let preceding = preceding.iter().map(|it| it.kind.clone()).collect();
         Self {
+            evidence: finding.evidence.clone(),
             location: finding.location.clone(),
             is_failed_start: finding.kind == FindingKind::Crash
                 && results.ops.total == 0

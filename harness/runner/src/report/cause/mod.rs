@@ -6,8 +6,10 @@ mod affected;
 mod onset;
 
 use std::collections::{BTreeMap, HashSet};
+use std::ops::Range;
 
 use splitbrain_checker::history::History;
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::ReadStaleness;
 use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::event_log::{Cause, Entry, Excerpt};
@@ -56,14 +58,20 @@ pub fn named_faults<'a>(cause: &Cause, results: &'a RunResults) -> Vec<&'a Fault
     results.faults.iter().filter(is_listed).collect()
 }
 
-/// When a node went down permanently, if it did.
+/// When a node that has exited for good went down. A run can end before a status request notices that, and the last
+/// observation of the node is then the best estimate.
 pub(crate) fn exit_ns(name: &str, nemesis: &[NemesisEvent]) -> Option<u64> {
-    nemesis.iter().rev().find_map(|event| match event {
-        NemesisEvent::Node { time, node, role, .. } if node == name => {
-            Some((role == "down").then_some(*time))
+    let mut last_seen_ns = None;
+    for event in nemesis.iter().rev() {
+        match event {
+            NemesisEvent::Node { time, node, role, .. } if node == name => {
+                return last_seen_ns.filter(|_| role != "down").or(Some(*time));
+            }
+            NemesisEvent::Seen { time, node } if node == name => last_seen_ns = last_seen_ns.or(Some(*time)),
+            _ => {}
         }
-        _ => None,
-    })?
+    }
+    None
 }
 
 fn first_anomaly(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<Entry> {
@@ -164,7 +172,10 @@ pub(super) fn explain(
             .ended
             .iter()
             .find(|it| exit_ns(&it.node, nemesis) == cause.anomaly_ns);
-        let own = crashed.and_then(|it| recent_at(&results.faults, &it.node, end_ns));
+        let own = match crashed {
+            Some(crashed) => recent_at(&results.faults, &crashed.node, end_ns),
+            None => first_restart(&results.faults, &cause.events, first_ns..start_ns),
+        };
         if let Some(own) = own.filter(|own| faults.iter().all(|it| it.id != own.id)) {
             faults.push(own);
             faults.sort_by_key(|fault| fault.start_ns);
@@ -173,23 +184,15 @@ pub(super) fn explain(
             .iter()
             .map(|fault| fault.felt_ns().start)
             .fold(start_ns, u64::min);
-        if let Some(omitted) = faults.len().checked_sub(LISTED_MAX).filter(|count| *count > 0) {
-            let text = format!(
-                "{} from here on, which the event log lists",
-                plural(omitted as u64, "more fault")
-            );
-            cause.events.push(Entry::new(
-                faults[LISTED_MAX.div_ceil(2)].start_ns,
-                None,
-                source::FAULT,
-                text,
-            ));
+        let (listed, omitted) = select(faults);
+        if let Some(first) = omitted.first() {
+            let count = plural(omitted.len() as u64, "more fault");
+            let text = format!("{count} from here on, which the event log lists");
+            let entry = Entry::new(first.start_ns, None, source::FAULT, text);
+            cause.events.push(entry);
         }
-        cause.events.extend(
-            ends(faults)
-                .into_iter()
-                .flat_map(|fault| describe(results, fault, end_ns)),
-        );
+        let lines = listed.iter().flat_map(|fault| describe(results, fault, end_ns));
+        cause.events.extend(lines);
         cause
             .events
             .extend(ends(leader_changes(results, nemesis, start_ns, end_ns)));
@@ -283,6 +286,40 @@ fn recent_at<'a>(faults: &'a [FaultRecord], node: &str, end_ns: u64) -> Option<&
         .filter(|it| it.start_ns <= end_ns && it.nodes.iter().any(|name| name == node));
     let last = of_node.max_by_key(|it| it.felt_ns().end)?;
     (last.felt_ns().end.saturating_add(RESTART_MAX_NS) >= end_ns).then_some(last)
+}
+
+/// Whether the fault ends processes and starts them again.
+#[doc(hidden)]
+#[must_use]
+pub fn is_restart(fault: &FaultRecord) -> bool {
+    use FaultKind::{CrashLoop, Kill, Power, Terminate, TornWrite};
+    matches!(
+        fault.kind.parse(),
+        Ok(CrashLoop | Kill | Power | Terminate | TornWrite)
+    )
+}
+
+/// The first restart of a node of `events` in an interval. A later fault may only have exposed what that restart damaged.
+fn first_restart<'a>(
+    faults: &'a [FaultRecord],
+    events: &[Entry],
+    interval_ns: Range<u64>,
+) -> Option<&'a FaultRecord> {
+    let is_affected = |node: &String| events.iter().any(|it| it.node.as_ref() == Some(node));
+    faults
+        .iter()
+        .filter(|it| is_restart(it) && interval_ns.contains(&it.start_ns) && it.nodes.iter().any(is_affected))
+        .min_by_key(|it| it.start_ns)
+}
+
+/// The faults to list and those to count. Faults that only slow a system down are the first to be omitted.
+fn select(faults: Vec<&FaultRecord>) -> (Vec<&FaultRecord>, Vec<&FaultRecord>) {
+    use FaultKind::{Delay, Slow, SlowCpu, SlowDisk};
+    let only_slows = |it: &&FaultRecord| matches!(it.kind.parse(), Ok(Delay | Slow | SlowCpu | SlowDisk));
+    let (slow, others): (Vec<_>, Vec<_>) = faults.iter().copied().partition(only_slows);
+    let listed = ends(others).into_iter().chain(slow).take(LISTED_MAX);
+    let listed = Vec::from_iter(listed.map(|it| it.id));
+    faults.into_iter().partition(|it| listed.contains(&it.id))
 }
 
 /// The first and the last few.
@@ -411,6 +448,67 @@ mod tests {
         cause.events.push(counted);
         let named = named_faults(&cause, &results);
         assert_eq!(Vec::from_iter(named.iter().map(|it| it.id)), [10]);
+    }
+
+    #[test]
+    fn a_crash_that_no_status_request_noticed_has_the_time_of_the_last_one() {
+        let exit = |role: &str| {
+            let (node, role) = ("n1".to_owned(), role.to_owned());
+            let seen = NemesisEvent::Seen {
+                time: 9,
+                node: node.clone(),
+            };
+            exit_ns(
+                "n1",
+                &[
+                    NemesisEvent::Node {
+                        time: 5,
+                        node,
+                        role,
+                        term: 0,
+                    },
+                    seen,
+                ],
+            )
+        };
+        assert_eq!([exit("down"), exit("unknown")], [Some(5), Some(9)]);
+    }
+
+    /// One fault of each type and node, a second apart.
+    fn faults(all: &[(&str, &str)]) -> Vec<FaultRecord> {
+        let fault = |(id, (kind, node)): (u32, &(&str, &str))| FaultRecord {
+            id,
+            kind: (*kind).to_owned(),
+            nodes: vec![(*node).to_owned()],
+            start_ns: u64::from(id) * SECOND_NS,
+            ..FaultRecord::default()
+        };
+        (0..).zip(all).map(fault).collect()
+    }
+
+    #[test]
+    fn the_first_restart_of_an_affected_node_after_the_write_is_named() {
+        let faults = faults(&[
+            ("kill", "n1"),
+            ("pause", "n1"),
+            ("kill", "n2"),
+            ("power", "n1"),
+            ("kill", "n1"),
+        ]);
+        let write = [Entry::new(1, Some("n1"), source::OPERATION, String::new())];
+        let id = |seconds: u64| first_restart(&faults, &write, 1..seconds * SECOND_NS).map(|it| it.id);
+        assert_eq!([id(3), id(9)], [None, Some(3)]);
+    }
+
+    #[test]
+    fn a_delay_is_listed_only_if_it_displaces_no_other_fault() {
+        let listed = |kinds: &[&str]| {
+            let faults = faults(&Vec::from_iter(kinds.iter().map(|kind| (*kind, "n1"))));
+            Vec::from_iter(select(faults.iter().collect()).0.iter().map(|it| it.id))
+        };
+        assert_eq!(listed(&["delay", "partition", "kill"]), [0, 1, 2]);
+        assert_eq!(listed(&["delay", "partition", "kill", "pause"]), [1, 2, 3]);
+        assert_eq!(listed(&["kill", "delay", "hold", "hold", "pause"]), [0, 2, 4]);
     }
 
     #[test]

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 
 use splitbrain_checker::counterexample::AnomalyClass;
-use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_reports::assessment::MissedWrites;
 use splitbrain_reports::results::RunResults;
 
@@ -17,8 +16,8 @@ use crate::hunt::swarm;
 use crate::hunt::trial::Trial;
 use crate::output;
 use crate::report::redraw::redraw;
-use crate::report::scenario::describe_faults;
 use crate::report::write::store_results;
+use crate::report::{cause, scenario::describe_named_faults};
 use crate::rerun::repro;
 use crate::shrink::target::Target;
 use crate::store::{new_entry, point_latest};
@@ -83,7 +82,12 @@ impl Search<'_> {
         let mut found = describe(&results, run, trial);
         // The run's own title may name a bug that is already known.
         if let Some(new) = bugs.first().filter(|_| bugs.len() < all_bugs) {
-            (found.what, found.reason) = (new.title(), new.summary.clone());
+            (found.what, found.reason) = (
+                new.title(),
+                [vec![new.summary.clone()], new.evidence.clone()]
+                    .concat()
+                    .join("; "),
+            );
         }
         let mut finding = Finding {
             found,
@@ -195,7 +199,7 @@ fn describe(results: &RunResults, run: &Path, trial: &Trial) -> Found {
         },
         system_error,
         reason: Vec::from_iter(sentences).join("; "),
-        events: describe_faults(results, &Schedule::default()),
+        events: None,
         strategy: Some(trial.strategy.clone()),
         again: repro(&run.display().to_string()),
         run: Some(run.to_owned()),
@@ -217,6 +221,7 @@ fn adopt(found: &mut Found, mut results: RunResults, run: &Path, directory: &Pat
         // The report can be regenerated from the stored results.
         output::note(&format!("error: {failure}"));
     }
+    found.events = describe_named_faults(&results, &cause::stored(&run));
     Ok(())
 }
 

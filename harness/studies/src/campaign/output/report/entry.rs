@@ -37,6 +37,8 @@ pub(crate) struct Entry {
     variants: Vec<String>,
     /// The finding of its first run.
     pub(crate) summary: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
     pub(crate) faults: Faults,
     /// Whether a smaller test has confirmed them. Otherwise they are suspects.
     pub(crate) shrunk: bool,
@@ -114,6 +116,7 @@ impl Entry {
                 .chain(bug.identities().skip(1).map(|it| it.title()))
                 .collect(),
             summary: bug.summary.clone(),
+            notes: bug.notes.clone(),
             faults: bug.faults.clone(),
             shrunk: bug.is_shrunk,
             first_seen: bug.first_seen.clone(),
@@ -231,6 +234,9 @@ impl Entry {
         if self.is_open() && !self.shrunk && !self.faults.is_empty() {
             text += " It has not been shrunk, so its faults are only suspects.";
         }
+        for sentence in self.notes.iter().filter(|_| self.is_open()) {
+            text += &format!(" Note: {sentence}");
+        }
         text.extend(
             self.acknowledged
                 .iter()
@@ -310,12 +316,12 @@ fn status(bug: &Bug) -> String {
             format!("It has spread to: {}.", places.join("; "))
         }
         _ if tonight.runs > 0 => format!(
-            "Seen in {} of this campaign run; {rate}.",
+            "Seen in {} of this nightly run; {rate}.",
             plural(tonight.runs, "run")
         ),
         (_, Some(problem)) if !tonight.is_conclusive() => format!("Its replays were inconclusive: {problem}"),
         _ if tonight.is_present() => {
-            format!("Not seen in this campaign run, but this build has shown it; {rate}.")
+            format!("Not seen in this nightly run, but this build has shown it; {rate}.")
         }
         _ if !tonight.replays.is_empty() || bug.clean_counts().1 > 0 => format!(
             "Last seen on {}. It has {clean} since, but a fix needs about {} replays, because {rate}. Later nightly runs add more.",
