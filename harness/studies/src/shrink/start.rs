@@ -80,8 +80,14 @@ pub(super) fn choose(
         let is_part = [Origin::Diagnosis, Origin::Episode].contains(&origin);
         let failing = player.estimate(setup);
         let passing = failing.saturating_sub(player.recovery_wait());
-        // If a part passes, half of the budget must remain for the original run, and for shrinking.
-        if is_part && failing.max(player.elapsed() + 2 * passing) > player.left() {
+        // Until a part has failed, half of the budget must remain for the original run, and for shrinking.
+        let has_failed = best.is_some() || rejected.is_some();
+        let reserved = if has_failed {
+            failing
+        } else {
+            player.elapsed() + 2 * passing
+        };
+        if is_part && failing.max(reserved) > player.left() {
             continue;
         }
         let goal = if origin == Origin::Diagnosis {
@@ -184,6 +190,34 @@ mod tests {
                 .iter()
                 .all(|it| it.measured.tally.failed == it.measured.tally.of)
         );
+    }
+
+    #[test]
+    fn a_part_that_has_failed_is_repeated_even_if_the_original_then_has_no_time() {
+        let test = configure(TestOptions::from_command(WHOLE).unwrap()).unwrap();
+        let whole = Setup::new(&test, test.schedule.clone());
+        let part = |times| {
+            (
+                Origin::Episode,
+                String::new(),
+                whole.repeated(NonZeroU32::new(times).unwrap()),
+            )
+        };
+        let candidates = [part(2), part(3), (Origin::Original, String::new(), whole.clone())];
+        let rate: Rate = |setup| {
+            if setup.test().schedule.repeat == NonZeroU32::new(2) {
+                0.5
+            } else {
+                1.0
+            }
+        };
+        let budget = 4 * bench(rate, 0).player.estimate(&candidates[1].2);
+        let repetitions = |seed| {
+            let bugs = [bug(&target("log", "lost-write"))];
+            let chosen = choose(&candidates, &bugs, &mut bench_within(rate, seed, budget));
+            chosen.ok()??.measured.best.setup.test().schedule.repeat
+        };
+        assert!((0..20).any(|seed| repetitions(seed) == NonZeroU32::new(3)));
     }
 
     #[test]
