@@ -205,7 +205,7 @@ fn text(found: &Found) -> String {
     if found.violations == 0 && found.same_error > 0 {
         let runs = output::plural(found.times.into(), "run");
         return format!(
-            "{} of {runs} reproduced the error of the system\n{}\n",
+            "{} of {runs} reproduced the error of the system\ncommand  {}\n",
             found.same_error, found.command
         );
     }
@@ -215,7 +215,7 @@ fn text(found: &Found) -> String {
         runs => format!("; {} without a verdict", output::plural(runs.into(), "run")),
     };
     format!(
-        "{} of {} reproduced a violation, {} with the same bug{unknown}\n{}\n",
+        "{} of {} reproduced a violation, {} with the same bug{unknown}\ncommand  {}\n",
         found.violations,
         output::plural(found.times.into(), "run"),
         found.same_bug,

@@ -121,10 +121,10 @@ fn shrinking(shrunk: &serde_json::Value) -> Option<String> {
         format!("It failed again in {failed} of {runs} repetitions. ")
     } else if shrunk["is_unconfirmed"] == true {
         format!(
-            "The minimized test failed in {failed} of the {runs} runs that selected it, so it may fail less often. "
+            "The shrunk run failed in {failed} of the {runs} runs that selected it, so it may fail less often. "
         )
     } else {
-        format!("After it was minimized, the test failed in {failed} of {runs} further runs. ")
+        format!("After it was shrunk, the run failed in {failed} of {runs} further runs. ")
     })
 }
 

@@ -105,6 +105,10 @@ pub(crate) fn move_run(run: &Path, directory: &Path) -> Result<()> {
 pub(crate) fn update_paths(directory: &Path, shrunk_from: Option<PathBuf>) -> Result<(RunFolder, Test)> {
     let run = RunFolder::open(directory)?;
     let mut test = Test::read(&run.test_json())?;
+    if shrunk_from.is_some() {
+        // The copy that its trials used is removed with them.
+        crate::system_files::keep_system(&mut test, directory)?;
+    }
     test.shrunk_from = shrunk_from;
     if let Some(store) = directory.parent().and_then(Path::parent) {
         store.clone_into(&mut test.store);

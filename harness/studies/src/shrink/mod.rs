@@ -107,7 +107,7 @@ pub struct ShrinkOptions {
         default_value = "auto"
     )]
     speed: Speed,
-    /// Directory in which the minimized run is stored [default: the store of the original run]
+    /// Directory in which the shrunk run is stored [default: the store of the original run]
     #[arg(long, value_name = "DIR")]
     store: Option<PathBuf>,
     /// Print the results (shrunk.json) as one line of JSON
@@ -287,8 +287,7 @@ fn look(
     output::print(&match options.json {
         true => serde_json::to_string(&shrunk).expect("a record is plain data") + "\n",
         false => {
-            let run = folder.to_string_lossy();
-            let run = shlex::try_quote(&run).unwrap_or_default();
+            let run = crate::rerun::quoted(&folder.to_string_lossy());
             shrunk.text(output::width()) + &format!("next    splitbrain report --bug {run}\n")
         }
     });

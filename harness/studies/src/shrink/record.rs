@@ -259,10 +259,15 @@ impl Shrunk {
             roughly(std::time::Duration::from_secs_f64(self.seconds)),
             first_upper(self.end.text()),
         );
-        let events = self
-            .events
-            .as_ref()
-            .map(|events| format!("\n{}\n", wrap(&format!("Events: {events}."), width)));
+        let events = self.events.as_ref().map(|events| {
+            format!(
+                "\n{}\n",
+                wrap(
+                    &format!("Events: {events}. The durations above exclude the waits for these events."),
+                    width
+                )
+            )
+        });
         let others = self.others.iter().map(|other| {
             let met = output::plural(other.times.into(), "time");
             let line = format!(
