@@ -97,7 +97,7 @@ class RunsTable {
     // What a bug was planted for is no alarm, and a run that did not show it no success.
     const planted = units.planted[row] && { violation: ['wanted', '✗ violation, as expected'], pass: ['not-run', '– not caught'] }[style];
     [badge.className, badge.textContent] = planted ? [`badge ${planted[0]}`, planted[1]] : [`badge ${style}`, `${glyph} ${name}`];
-    cell('Campaign run', this.nights[units.night[row]]);
+    cell('Nightly run', this.nights[units.night[row]]);
     cell('System', this.text('subject', row) + (units.planted[row] ? ' (planted)' : ''));
     const modes = document.createElement('span');
     modes.className = 'mode';

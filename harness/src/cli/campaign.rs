@@ -34,7 +34,7 @@ pub(super) enum CampaignCommand {
     Plan(PlanArgs),
     /// Execute the remaining units of a plan
     Run(RunArgs),
-    /// Show the results of a campaign run
+    /// Show the results of a nightly run
     Status(StatusArgs),
     /// Merge campaign directories into a SQLite database and render its report
     Merge(MergeArgs),
@@ -101,7 +101,7 @@ fn nightly(args: &NightlyArgs) -> Result<Exit> {
         mark_unfinished(
             args,
             &directory,
-            &format!("The latest campaign run failed: {failure}."),
+            &format!("The latest nightly run failed: {failure}."),
         );
     })
 }
@@ -133,14 +133,14 @@ fn execute_nightly(args: &NightlyArgs, file: &CampaignFile, directory: &Nightly)
     } else {
         let units = output::plural(plan.units.len() as u64, "unit");
         output::note(&format!(
-            "campaign run {label}: {units} in {}",
+            "nightly run {label}: {units} in {}",
             tonight.path().display()
         ));
         // Before it begins, because a killed process cannot do this.
         mark_unfinished(
             args,
             directory,
-            &format!("The campaign run {label} has not finished."),
+            &format!("The nightly run {label} has not finished."),
         );
         if let Some(interrupted) = args.execution.run(&tonight, &plan, Partition::WHOLE)? {
             let report = Report::of_directory(&tonight, Partition::WHOLE, &dashboards.known_issues)?;
@@ -189,7 +189,7 @@ pub(super) struct PlanArgs {
     /// Campaign directory to write the plan to; created if missing
     #[arg(long, short, value_name = "DIR")]
     output: PathBuf,
-    /// Date that identifies this campaign run: YYYY-MM-DD, or YYYY-MM-DD.2 or YYYY-MM-DD.HHMM for several on one
+    /// Date that identifies this nightly run: YYYY-MM-DD, or YYYY-MM-DD.2 or YYYY-MM-DD.HHMM for several on one
     /// day [default: today, in UTC]
     #[arg(long, value_name = "DATE")]
     night: Option<String>,
@@ -227,7 +227,7 @@ fn plan(args: &PlanArgs) -> Result<Exit> {
     let plan = Plan::make(&file, &night, first_seed)?.for_shards(args.shards.get())?;
     let folder = create_night(&args.output, &file, &plan, args.database.as_deref())?;
     output::print(&format!(
-        "{}\n{} of {}, campaign run {night}; plan {}\n",
+        "{}\n{} of {}, nightly run {night}; plan {}\n",
         folder.plan_file().display(),
         output::plural(plan.units.len() as u64, "unit"),
         plan.header.campaign,
@@ -325,7 +325,7 @@ pub(super) struct StatusArgs {
     /// Campaign to show, if the database has several
     #[arg(long, value_name = "NAME")]
     campaign: Option<String>,
-    /// Date of the campaign run to show [default: the latest]
+    /// Date of the nightly run to show [default: the latest]
     #[arg(long, value_name = "DATE")]
     night: Option<String>,
     /// Report a failure as new if it did not occur on this date [default: on any earlier date]

@@ -502,7 +502,7 @@ fn runs_are_folded_below_what_they_belong_to() {
         "<details><summary>26 runs: 1 with a violation, 25 passed</summary>",
         "<details><summary>2 runs: 1 with a violation, 1 passed</summary>",
         "<details><summary>1 run: passed</summary>",
-        "<strong>nightly, campaign run 2026-01-06</strong>",
+        "<strong>nightly, nightly run 2026-01-06</strong>",
     ] {
         assert!(text.contains(below), "{below}: {text}");
     }

@@ -163,12 +163,12 @@ fn facts(dashboard: &Dashboard, campaign: &Campaign, tonight: Option<&NightFigur
     let all = tonight.all();
     let mut facts = vec![
         fact(
-            "Campaign run",
+            "Nightly run",
             tonight.name.clone(),
             plural(
                 campaign.nights.len() as u64,
-                "campaign run shown",
-                "campaign runs shown",
+                "nightly run shown",
+                "nightly runs shown",
             ),
         ),
         fact(
@@ -239,7 +239,7 @@ impl<'a> FailureRow<'a> {
             FailureState::Quiet(nights) => (
                 "quiet",
                 "○",
-                format!("quiet for {}", plural(nights, "campaign run", "campaign runs")),
+                format!("quiet for {}", plural(nights, "nightly run", "nightly runs")),
                 3 + nights,
             ),
         };

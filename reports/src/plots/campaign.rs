@@ -61,7 +61,7 @@ fn runs(nights: &[NightFigures]) -> Plot {
         nights,
         "nights-runs",
         "Runs",
-        "Tests in each campaign run, including mutants.",
+        "Tests in each nightly run, including mutants.",
         &lines,
     )
 }
@@ -93,7 +93,7 @@ fn trouble(nights: &[NightFigures]) -> Plot {
             values: each(nights, |night| night.all().of(State::HarnessError)),
         },
     ];
-    let caption = "Tests that did not pass in each campaign run. Mutants are expected to cause violations.";
+    let caption = "Tests that did not pass in each nightly run. Mutants are expected to cause violations.";
     counted(
         nights,
         "nights-trouble",
@@ -104,8 +104,8 @@ fn trouble(nights: &[NightFigures]) -> Plot {
 }
 
 fn detection(nights: &[NightFigures]) -> Plot {
-    let caption = "Time from cluster start to the op that exposes the violation, over all tests of a campaign run \
-         that found one, including mutants. The scale is logarithmic. Gaps mark campaign runs without a \
+    let caption = "Time from cluster start to the op that exposes the violation, over all tests of a nightly run \
+         that found one, including mutants. The scale is logarithmic. Gaps mark nightly runs without a \
          violation.";
     durations(
         nights,
@@ -117,7 +117,7 @@ fn detection(nights: &[NightFigures]) -> Plot {
 }
 
 fn checking(nights: &[NightFigures]) -> Plot {
-    let caption = "Time to check the history of one test, for each campaign run. The scale is logarithmic.";
+    let caption = "Time to check the history of one test, for each nightly run. The scale is logarithmic.";
     durations(nights, "nights-checking", "Checker time", caption, |night| {
         &night.check_ms
     })
@@ -147,7 +147,7 @@ fn durations(
 ) -> Plot {
     let all = || nights.iter().flat_map(|night| of(night).iter());
     let (Some(least), Some(most)) = (all().min(), all().max()) else {
-        return Plot::empty(name, title, "No data for any of these campaign runs.");
+        return Plot::empty(name, title, "No data for any of these nightly runs.");
     };
     let axis = Axis::milliseconds((*least).max(1) as f64, (*most).max(1) as f64);
     let place = |ms: Option<u64>| ms.map(|ms| decade(ms.max(1) as f64));

@@ -157,7 +157,7 @@ fn a_violation_without_a_signature_is_never_said_to_be_none() {
     assert!(html.contains("none has a signature") && !html.contains("found a violation.</p>"));
     campaign.failures = sample_campaign::campaign(1, 4).failures;
     campaign.failures.retain(|failure| failure.planted);
-    let planted_only = "All failures in these campaign runs come from mutants.";
+    let planted_only = "All failures in these nightly runs come from mutants.";
     assert!(!campaign_page(&campaign).contains(planted_only));
     for unit in campaign.nights.iter_mut().flat_map(|night| &mut night.units) {
         unit.state = if unit.planted { unit.state } else { State::Pass };

@@ -235,8 +235,8 @@ fn campaign(name: &str, text: &Text<'_>) -> Entry {
             let mut entry = blank(
                 Kind::Campaign,
                 match &found.part {
-                    Some(part) => format!("{}, campaign run {}, only {part}", found.campaign, found.night),
-                    None => format!("{}, campaign run {}", found.campaign, found.night),
+                    Some(part) => format!("{}, nightly run {}, only {part}", found.campaign, found.night),
+                    None => format!("{}, nightly run {}", found.campaign, found.night),
                 },
             );
             entry.is_of_nights = found.file.is_some();
@@ -275,7 +275,7 @@ fn plan(text: &Text<'_>) -> Entry {
     });
     match header {
         Ok(header) => {
-            let name = format!("{}, campaign run {}", header.campaign, header.night);
+            let name = format!("{}, nightly run {}", header.campaign, header.night);
             let mut entry = blank(Kind::Campaign, name);
             entry.about = format!("{} planned", plural(header.units as u64, "run"));
             entry.reason = "It is still running, or was interrupted.".to_owned();

@@ -164,7 +164,7 @@ fn a_campaign_passes_and_is_reported_in_every_format() {
     for (name, part) in [
         ("junit.xml", "<testsuite name=\"zab\" tests=\"1\""),
         ("page.md", "| raft/offset-after-message (mutant) | 2 |"),
-        ("summary.md", "pass: smoke, campaign run 2026-01-31"),
+        ("summary.md", "pass: smoke, nightly run 2026-01-31"),
         (
             "splitbrain.prom",
             "splitbrain_campaign_exit_code{campaign=\"smoke\"} 0",
@@ -378,7 +378,7 @@ fn a_merge_onto_a_full_disk_says_so_and_keeps_the_nights_that_were_there() {
             .unwrap_or_else(|| panic!("`{part}` is not in: {text}"))
     };
     assert!(
-        place("full: 4\npage kept\n") < place("campaign run 2026-01-30"),
+        place("full: 4\npage kept\n") < place("nightly run 2026-01-30"),
         "{text}"
     );
     assert!(
@@ -386,8 +386,8 @@ fn a_merge_onto_a_full_disk_says_so_and_keeps_the_nights_that_were_there() {
         "{text}"
     );
     assert!(
-        place("campaign run 2026-01-30") < place("roomy: 0\n")
-            && place("roomy: 0") < place("campaign run 2026-01-31"),
+        place("nightly run 2026-01-30") < place("roomy: 0\n")
+            && place("roomy: 0") < place("nightly run 2026-01-31"),
         "{text}"
     );
     assert!(

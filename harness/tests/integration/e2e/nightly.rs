@@ -147,7 +147,7 @@ fn after_a_failed_night_no_file_shows_the_previous_pass() {
     workspace.expect("campaign status nights/store/nights.sqlite --fail-on new", 3);
     assert_contains(
         &workspace.read("nights/store/campaign.json"),
-        &["\"unknown\"", "campaign run failed"],
+        &["\"unknown\"", "nightly run failed"],
     );
 }
 

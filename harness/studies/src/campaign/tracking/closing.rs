@@ -20,7 +20,7 @@ pub fn close(
     let nights = Nights::open(database)?.of_campaign(campaign)?;
     let (file, Some(latest)) = (Nights::create(database)?, nights.last()) else {
         return Err(Failure::Usage(format!(
-            "{} has no campaign runs yet",
+            "{} has no nightly runs yet",
             database.display()
         )));
     };

@@ -179,7 +179,7 @@ impl Ledger {
         self.unconfirmed.append(&mut self.unseen);
         let sentence = |summary: &str, run: &Path| {
             format!(
-                "{summary}; see {} of the campaign run {}",
+                "{summary}; see {} of the nightly run {}",
                 run.display(),
                 context.name
             )

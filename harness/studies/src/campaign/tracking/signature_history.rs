@@ -220,7 +220,7 @@ impl State {
             Self::New => "new".to_owned(),
             Self::Ongoing => "ongoing".to_owned(),
             Self::Regressed => "regressed".to_owned(),
-            Self::Quiet { nights } => format!("quiet for {}", crate::output::plural(nights, "campaign run")),
+            Self::Quiet { nights } => format!("quiet for {}", crate::output::plural(nights, "nightly run")),
         }
     }
 }

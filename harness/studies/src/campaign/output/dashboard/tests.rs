@@ -47,7 +47,7 @@ fn the_gate_and_the_new_bugs_come_first() {
     for part in [
         "Gate failed",
         "this build has 1 bug that is not listed as known",
-        "campaign run 2026-01-03",
+        "nightly run 2026-01-03",
         "Bugs: 1 still open.",
         "1 without a verdict, 1 not run",
     ] {

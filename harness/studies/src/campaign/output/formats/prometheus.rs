@@ -18,7 +18,7 @@ impl Report {
         family(
             &mut text,
             "splitbrain_campaign_units",
-            "Units of the latest campaign run, by system and outcome.",
+            "Units of the latest nightly run, by system and outcome.",
         );
         for subject in night.subjects() {
             let planted = subject.planted;
@@ -33,7 +33,7 @@ impl Report {
         family(
             &mut text,
             "splitbrain_campaign_verdict",
-            "1 for the verdict of the latest campaign run, 0 for the others.",
+            "1 for the verdict of the latest nightly run, 0 for the others.",
         );
         for verdict in ["pass", "violation", "harness-error", "unknown"] {
             let value = u8::from(verdict == verdict_name(self.verdict()));
@@ -44,7 +44,7 @@ impl Report {
         family(
             &mut text,
             "splitbrain_campaign_exit_code",
-            "The exit code of campaign status for the latest campaign run, without --fail-on.",
+            "The exit code of campaign status for the latest nightly run, without --fail-on.",
         );
         let code = crate::run::exit(self.verdict()).code();
         text += &format!("splitbrain_campaign_exit_code{{campaign=\"{campaign}\"}} {code}\n");
@@ -52,7 +52,7 @@ impl Report {
             family(
                 &mut text,
                 "splitbrain_campaign_signatures",
-                "Failure signatures by their state in the latest campaign run.",
+                "Failure signatures by their state in the latest nightly run.",
             );
             // Mutants are counted separately: their failures vary between campaign runs, and a new one must not trigger
             // an alert.
@@ -72,7 +72,7 @@ impl Report {
             family(
                 &mut text,
                 "splitbrain_campaign_bugs",
-                "Bugs by their state after the latest campaign run.",
+                "Bugs by their state after the latest nightly run.",
             );
             for state in ["new", "regressed", "open", "fixed"] {
                 let count = self.bugs.iter().filter(|bug| self.state_of(bug) == state).count();
@@ -85,7 +85,7 @@ impl Report {
         family(
             &mut text,
             "splitbrain_campaign_run_seconds",
-            "Total duration of the runs in the latest campaign run.",
+            "Total duration of the runs in the latest nightly run.",
         );
         let seconds = wall_times.sum::<u64>() as f64 / 1e3;
         text += &format!("splitbrain_campaign_run_seconds{{campaign=\"{campaign}\"}} {seconds}\n");

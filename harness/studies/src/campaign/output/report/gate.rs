@@ -151,7 +151,7 @@ impl Report {
         let mut doubts = Vec::from_iter(
             self.unfinished
                 .iter()
-                .map(|_| "the latest campaign run did not finish".to_owned()),
+                .map(|_| "the latest nightly run did not finish".to_owned()),
         );
         let unconfirmed = night
             .clean_records()

@@ -194,7 +194,7 @@ impl Report {
         let untested = Vec::from_iter(untested.map(|bug| bug.id.as_str()));
         if !untested.is_empty() {
             self.notes.push(format!(
-                "these fixed bugs had no conclusive regression test in this campaign run: {}",
+                "these fixed bugs had no conclusive regression test in this nightly run: {}",
                 untested.join(", ")
             ));
         }
@@ -271,7 +271,7 @@ impl Report {
                     if warnings.insert(if name == "error" { summary } else { name }) =>
                 {
                     self.notes
-                        .push(format!("{summary}; see {} of this campaign run", run.display()));
+                        .push(format!("{summary}; see {} of this nightly run", run.display()));
                 }
                 Event::Limit { system, limit }
                     if !limits.iter().any(|(of, it)| *of == system && it.covers(limit)) =>
@@ -348,7 +348,7 @@ impl Report {
             plan.units.is_empty() || plan.units.iter().any(|it| it.is_search || !it.nemesis.is_empty());
         let scope = if has_faults { "" } else { " without faults" };
         format!(
-            "{}{scope}, campaign run {}",
+            "{}{scope}, nightly run {}",
             plan.header.campaign, plan.header.night
         )
     }

@@ -56,7 +56,7 @@ fn read(connection: &Connection, name: &str, campaign: &str, night: &str) -> Res
     };
     let rows = rows().map_err(|error| failure(name, &error))?;
     let events = rows.iter().map(|(hash, text)| Event::decode(hash, text));
-    let damaged = |problem| Failure::Input(format!("{name}: {campaign}, campaign run {night}: {problem}"));
+    let damaged = |problem| Failure::Input(format!("{name}: {campaign}, nightly run {night}: {problem}"));
     events.collect::<std::result::Result<_, _>>().map_err(damaged)
 }
 

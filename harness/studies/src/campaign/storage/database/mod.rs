@@ -287,10 +287,7 @@ impl Nights {
 
     pub(crate) fn night(&self, campaign: &str, night: &str) -> Result<Night> {
         let corrupt = |error: String| {
-            Failure::Input(format!(
-                "{}: {campaign}, campaign run {night}: {error}",
-                self.name
-            ))
+            Failure::Input(format!("{}: {campaign}, nightly run {night}: {error}", self.name))
         };
         let header = self.strings(
             "SELECT header FROM night WHERE campaign = ?1 AND night = ?2",
@@ -382,7 +379,7 @@ fn text(value: &impl serde::Serialize) -> String {
 
 fn no_runs(name: &str) -> Failure {
     Failure::Usage(format!(
-        "{name} has no campaign runs yet; add them with `splitbrain campaign merge DIR... -o {name}`"
+        "{name} has no nightly runs yet; add them with `splitbrain campaign merge DIR... -o {name}`"
     ))
 }
 

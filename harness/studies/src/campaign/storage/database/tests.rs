@@ -320,7 +320,7 @@ fn an_interrupted_merge_leaves_a_readable_database() {
     // The first merge, killed before it has created the tables.
     std::fs::write(path("empty"), "").unwrap();
     let error = Nights::open(&path("empty")).unwrap_err().to_string();
-    assert!(error.contains("no campaign runs yet"), "{error}");
+    assert!(error.contains("no nightly runs yet"), "{error}");
     assert_eq!(
         merged(&path("empty"), &[0], &parts(&tempfile::tempdir().unwrap())),
         before
