@@ -107,10 +107,10 @@ fn fatal_line(lines: &[impl AsRef<str>]) -> Option<usize> {
 }
 
 /// An exception that a Java program logged just before its last line, as ZooKeeper does before it calls `System.exit`.
-fn logged_exception(lines: &[String]) -> Option<usize> {
-    let at = lines.len().checked_sub(2)?;
-    let (class, _) = lines[at].split_once(": ")?;
-    (class.contains('.') && !class.contains(' ') && class.ends_with("Exception")).then_some(at)
+fn logged_exception(lines: &[String]) -> Option<&String> {
+    let line = lines.iter().nth_back(1)?;
+    let (class, _) = line.split_once(": ")?;
+    (class.contains('.') && !class.contains(' ') && class.ends_with("Exception")).then_some(line)
 }
 
 /// The start of a usage text that follows an error about the arguments, as in Go. Python's `argparse` prints the error last.
@@ -128,13 +128,13 @@ fn usage_line(lines: &[impl AsRef<str>]) -> Option<usize> {
 #[must_use]
 pub fn reason_for_exit(lines: &[String]) -> Option<String> {
     let end = usage_line(lines).unwrap_or(lines.len());
-    fatal_message(lines).or_else(|| lines[..end].last().cloned())
+    fatal_message(lines).or_else(|| logged_exception(lines).or(lines[..end].last()).cloned())
 }
 
 /// The panic or exception among the last lines of a process.
 #[must_use]
 pub fn fatal_message(lines: &[String]) -> Option<String> {
-    let at = fatal_line(lines).or_else(|| logged_exception(lines))?;
+    let at = fatal_line(lines)?;
     // Rust and C++ write the message on the next line.
     let continues = lines[at].ends_with(':') || lines[at].starts_with("terminate called");
     Some(match lines.get(at + 1).filter(|_| continues) {
