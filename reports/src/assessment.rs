@@ -260,9 +260,11 @@ impl Finding {
             _ => FindingKind::Violation,
         };
         let culprit = claim.shown_by.iter().max_by_key(|op| (op.culprit, op.end_ns));
+        // An operation can contradict a later one, such as a poll that skips an offset which a send then reuses.
+        let last_start_ns = claim.shown_by.iter().map(|op| op.start_ns).max();
         Self {
             anomaly: claim.anomaly.clone(),
-            time_ns: culprit.map(|op| op.end_ns.unwrap_or(op.start_ns)),
+            time_ns: culprit.and_then(|op| op.end_ns).max(last_start_ns),
             ..Self::new(kind, &claim.read_mode, &claim.claim, summary)
         }
     }

@@ -11,7 +11,8 @@ pub mod evidence;
 pub(crate) mod exits;
 pub(crate) mod findings;
 pub(crate) mod group_failovers;
-pub(crate) mod known_bugs;
+#[doc(hidden)]
+pub mod known_bugs;
 pub(crate) mod limits;
 pub(crate) mod reach;
 pub(crate) mod service;

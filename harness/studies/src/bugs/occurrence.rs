@@ -37,9 +37,9 @@ pub(crate) struct Occurrence {
     pub(crate) symptom: Symptom,
     /// The finding, in a sentence.
     pub(crate) summary: String,
-    /// The finding's further sentences, such as the published bugs that it fits.
+    /// A sentence for each published bug that it fits.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) evidence: Vec<String>,
+    pub(crate) known_bugs: Vec<String>,
     /// The faults that were injected before the finding.
     pub(crate) preceding: Faults,
     /// Those of them that were in effect during its operations, or else the last one. For a crash, also the
@@ -62,7 +62,7 @@ impl Occurrence {
         Self {
             symptom,
             summary: summary.to_owned(),
-            evidence: Vec::new(),
+            known_bugs: Vec::new(),
             preceding,
             suspects,
             location: None,
@@ -111,7 +111,7 @@ impl Occurrence {
             .collect();
         let preceding = preceding.iter().map(|it| it.kind.clone()).collect();
         Self {
-            evidence: finding.evidence.clone(),
+            known_bugs: crate::verdict::known_bugs::of_finding(finding),
             location: finding.location.clone(),
             is_failed_start: finding.kind == FindingKind::Crash
                 && results.ops.total == 0
@@ -138,6 +138,25 @@ impl Occurrence {
 mod tests {
     use super::*;
     use crate::samples;
+    use crate::shrink::target::tests::drawn;
+
+    #[test]
+    fn a_fault_between_a_response_and_the_operation_that_it_contradicts_is_a_suspect() {
+        let mut results = samples::run(&samples::findings()[..1]);
+        let mut ops = drawn("log", &[Some(2), Some(9)]).ops;
+        (ops[0].start_ns, ops[0].culprit, ops[1].start_ns) = (1, true, 8);
+        results.claims[0].shown_by = ops;
+        results.faults = vec![FaultRecord {
+            kind: "power".to_owned(),
+            start_ns: 5,
+            ..FaultRecord::default()
+        }];
+        let finding = Finding::of_claim(&results.claims[0], "");
+        assert_eq!(
+            Vec::from_iter(Occurrence::of_finding(&finding, &results).suspects),
+            ["power"]
+        );
+    }
 
     #[test]
     fn a_crash_suspects_the_fault_that_has_just_restarted_its_node() {

@@ -132,7 +132,7 @@ impl std::fmt::Display for Target {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use splitbrain_nemesis::schedule::{FaultKind, Intervals};
     use splitbrain_reports::results::{
         Counterexample, CounterexampleOp, FaultRecord, LatencyMs, StalenessFigures,

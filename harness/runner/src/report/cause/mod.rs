@@ -13,7 +13,7 @@ use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::ReadStaleness;
 use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::event_log::{Cause, Entry, Excerpt};
-use splitbrain_reports::results::{FaultRecord, NemesisEvent, RunResults, RunVerdict};
+use splitbrain_reports::results::{CounterexampleOp, FaultRecord, NemesisEvent, RunResults, RunVerdict};
 
 pub use crate::compat::results::anomaly_ns;
 use crate::config::test_file::Test;
@@ -58,26 +58,29 @@ pub fn named_faults<'a>(cause: &Cause, results: &'a RunResults) -> Vec<&'a Fault
     results.faults.iter().filter(is_listed).collect()
 }
 
-/// When a node that has exited for good went down. A run can end before a status request notices that, and the last
-/// observation of the node is then the best estimate.
-pub(crate) fn exit_ns(name: &str, nemesis: &[NemesisEvent]) -> Option<u64> {
-    let mut last_seen_ns = None;
-    for event in nemesis.iter().rev() {
-        match event {
-            NemesisEvent::Node { time, node, role, .. } if node == name => {
-                return last_seen_ns.filter(|_| role != "down").or(Some(*time));
-            }
-            NemesisEvent::Seen { time, node } if node == name => last_seen_ns = last_seen_ns.or(Some(*time)),
-            _ => {}
-        }
-    }
-    None
+/// When a node that has exited for good went down. If its exit ended the run before a status request noticed it, that is
+/// the end of the load.
+pub(crate) fn exit_ns(name: &str, load_end_ns: Option<u64>, nemesis: &[NemesisEvent]) -> Option<u64> {
+    nemesis.iter().rev().find_map(|event| match event {
+        NemesisEvent::Node { time, node, role, .. } if node == name => Some(match role == "down" {
+            true => Some(*time),
+            false => load_end_ns.map(|end_ns| end_ns.max(*time)),
+        }),
+        _ => None,
+    })?
 }
 
 fn first_anomaly(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<Entry> {
     // A cycle of transactions has no culprit, and is complete with its last.
     let ops = results.counterexample.iter().flat_map(|found| &found.ops);
-    let culprit = ops.max_by_key(|op| (op.culprit, op.end_ns));
+    let culprit = ops.clone().max_by_key(|op| (op.culprit, op.end_ns));
+    // Nor is any counterexample complete before all its operations have begun.
+    let is_later = |op: &&CounterexampleOp| {
+        culprit
+            .and_then(|it| it.end_ns)
+            .is_some_and(|end_ns| end_ns < op.start_ns)
+    };
+    let culprit = ops.filter(is_later).max_by_key(|op| op.start_ns).or(culprit);
     let assertions = results.assertions.iter().filter_map(|assertion| {
         let violation = assertion.violation.as_ref()?;
         Some(Entry::new(
@@ -89,7 +92,7 @@ fn first_anomaly(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<Entry
     });
     let crashes = results.ended.iter().filter_map(|ended| {
         Some(Entry::new(
-            exit_ns(&ended.node, nemesis)?,
+            exit_ns(&ended.node, results.load_end_ns, nemesis)?,
             Some(&ended.node),
             source::VIOLATION,
             format!("✗ {}", ended.how),
@@ -171,7 +174,7 @@ pub(super) fn explain(
         let crashed = results
             .ended
             .iter()
-            .find(|it| exit_ns(&it.node, nemesis) == cause.anomaly_ns);
+            .find(|it| exit_ns(&it.node, results.load_end_ns, nemesis) == cause.anomaly_ns);
         let own = match crashed {
             Some(crashed) => recent_at(&results.faults, &crashed.node, end_ns),
             None => first_restart(&results.faults, &cause.events, first_ns..start_ns),
@@ -451,24 +454,18 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_that_no_status_request_noticed_has_the_time_of_the_last_one() {
+    fn a_crash_that_no_status_request_noticed_is_at_the_end_of_the_load() {
         let exit = |role: &str| {
             let (node, role) = ("n1".to_owned(), role.to_owned());
-            let seen = NemesisEvent::Seen {
-                time: 9,
-                node: node.clone(),
-            };
             exit_ns(
                 "n1",
-                &[
-                    NemesisEvent::Node {
-                        time: 5,
-                        node,
-                        role,
-                        term: 0,
-                    },
-                    seen,
-                ],
+                Some(9),
+                &[NemesisEvent::Node {
+                    time: 5,
+                    node,
+                    role,
+                    term: 0,
+                }],
             )
         };
         assert_eq!([exit("down"), exit("unknown")], [Some(5), Some(9)]);

@@ -200,7 +200,7 @@ impl<'a> Conclusion<'a> {
             &self.recorded.log.state().effects,
             &self.results.faults,
             &self.recorded.deaths,
-            |node| cause::exit_ns(node, &self.nemesis),
+            |node| cause::exit_ns(node, self.results.load_end_ns, &self.nemesis),
         ));
         all.extend(limits::of_libfaketime(&self.recorded.log.state().effects));
         all.extend(disk_errors::restart_limit(&self.recorded.log.state().effects));

@@ -82,7 +82,7 @@ impl Conclusion<'_> {
             finding.time_ns = finding
                 .node
                 .as_ref()
-                .and_then(|node| cause::exit_ns(node, &self.nemesis));
+                .and_then(|node| cause::exit_ns(node, results.load_end_ns, &self.nemesis));
             if after.is_out_of_space {
                 finding.mark_unconfirmed(OUT_OF_SPACE);
             }

@@ -259,7 +259,7 @@ fn keep_evidence(bug: &mut Bug, night: &str, seen: &Observation<'_>) {
         {
             set_example(bug, run);
             bug.summary.clone_from(&occurrence.summary);
-            bug.notes.clone_from(&occurrence.evidence);
+            bug.notes.clone_from(&occurrence.known_bugs);
         }
         let candidate = (run.clone(), occurrence.clone(), found.reproducer.clone());
         bug.tonight.candidate.get_or_insert(candidate);

@@ -56,7 +56,7 @@ pub(crate) struct Bug {
     duplicates: Vec<Identity>,
     /// The finding of the run with which it appeared or returned.
     pub(crate) summary: String,
-    /// The further sentences of that finding.
+    /// The published bugs that this finding fits.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) notes: Vec<String>,
     /// The faults that provoke it. It is empty if the bug occurs without any.
@@ -162,7 +162,7 @@ impl Bug {
             identity: Identity::new(found, build),
             duplicates: Vec::new(),
             summary: found.summary.clone(),
-            notes: found.evidence.clone(),
+            notes: found.known_bugs.clone(),
             faults: found.suspects.clone(),
             is_shrunk: false,
             preceding: Faults::new(),

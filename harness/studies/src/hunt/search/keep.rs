@@ -84,7 +84,7 @@ impl Search<'_> {
         if let Some(new) = bugs.first().filter(|_| bugs.len() < all_bugs) {
             (found.what, found.reason) = (
                 new.title(),
-                [vec![new.summary.clone()], new.evidence.clone()]
+                [vec![new.summary.clone()], new.known_bugs.clone()]
                     .concat()
                     .join("; "),
             );
