@@ -167,7 +167,10 @@ fn report(test: &Test, results: &RunResults, claim: Option<&Claim>, extras: &Ext
     if let Some(example) = example {
         section("Counterexample", &ops(example));
     }
-    section("Faults", &faults(&results.faults, example));
+    section(
+        "Faults",
+        &faults(&results.faults, example, extras.cause.anomaly_ns),
+    );
     let Cause {
         warnings,
         events,
@@ -271,11 +274,11 @@ fn ops(example: &Counterexample) -> String {
     text
 }
 
-/// The faults near the counterexample, or all faults if there is none, in the order of injection.
-fn faults(faults: &[FaultRecord], example: Option<&Counterexample>) -> String {
+/// The faults from shortly before the counterexample until the anomaly, in the order of injection.
+fn faults(faults: &[FaultRecord], example: Option<&Counterexample>, anomaly_ns: Option<u64>) -> String {
     let ops = || example.iter().flat_map(|example| &example.ops);
     let zero = ops().map(|op| op.start_ns).min().unwrap_or(0);
-    let end = ops().map(|op| op.end_ns.unwrap_or(op.start_ns)).max();
+    let end = anomaly_ns.or(ops().map(|op| op.end_ns.unwrap_or(op.start_ns)).max());
     let is_near = |fault: &&FaultRecord| {
         let felt = fault.felt_ns();
         felt.end.saturating_add(BEFORE_NS) >= zero && end.is_none_or(|end| felt.start <= end)
