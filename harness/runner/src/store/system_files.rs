@@ -17,6 +17,8 @@ use crate::failure::{Failure, Result};
 
 /// The copy, in the run's directory.
 const STORED: &str = "system-files.json";
+/// The beginning of the name of a directory with restored files.
+const RESTORED: &str = "system-files-";
 /// The size limit of one file, in bytes.
 const FILE_MAX: u64 = 64 * 1024;
 /// The size limit of all files together, in bytes.
@@ -148,9 +150,32 @@ pub(crate) fn missing(test: &Test, output: &[&String]) -> Option<PathBuf> {
         .iter()
         .filter(|line| ERRORS.iter().any(|it| line.to_lowercase().contains(it)));
     let errors = Vec::from_iter(errors.map(|line| line.replace("//", "/")));
+    // A script may need a file beside it that no command names.
+    let quoted = errors.iter().flat_map(|line| line.split([' ', ':', '\'', '"']));
+    let neighbors = quoted
+        .map(PathBuf::from)
+        .filter(|path| is_restored(spec) && path.starts_with(&spec.folder));
     named
+        .chain(neighbors)
         .chain(words.filter(|path| path.is_absolute()))
         .find(|path| !path.exists() && errors.iter().any(|line| line.contains(&*path.to_string_lossy())))
+}
+
+/// Whether the system uses the copies that [`restore`] has written.
+fn is_restored(spec: &SystemSpec) -> bool {
+    let name = spec.folder.file_name().unwrap_or_default();
+    name.to_string_lossy().starts_with(RESTORED)
+}
+
+/// The modules of the Python package with this name that is next to `path`.
+fn package(own: &SystemSpec, path: &Path, name: &str) -> Vec<String> {
+    let entries = fs::read_dir(own.folder.join(path.with_file_name(name)))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let files = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    let modules = files.filter(|file| Path::new(file).extension().is_some_and(|it| it == "py"));
+    modules.map(|file| format!("{name}/{file}")).collect()
 }
 
 /// The files next to `path` that its text names, or imports as Python modules.
@@ -161,6 +186,8 @@ fn mentioned(own: &SystemSpec, path: &Path, text: &str) -> Vec<PathBuf> {
         for word in line.split(|c: char| !c.is_alphanumeric() && !"._-".contains(c)) {
             if is_import {
                 names.push(format!("{word}.py"));
+                let top = word.split('.').next().filter(|name| !name.is_empty());
+                names.extend(top.into_iter().flat_map(|name| package(own, path, name)));
             } else if word.contains('.') {
                 names.push(word.to_owned());
             }
@@ -183,13 +210,17 @@ pub fn restore(test: &mut Test, run: &RunFolder, parent: &Path) -> Result<()> {
         return Ok(());
     };
     // The other files are only mentioned by these, and may be unnecessary.
-    let needed = named(&spec, test)
-        .into_iter()
-        .filter(|path| files.iter().any(|it| it.path == *path));
-    let Some(missing) = needed.map(|path| spec.folder.join(path)).find(|it| !it.exists()) else {
+    let mut needed = named(&spec, test);
+    needed.retain(|path| files.iter().any(|it| it.path == *path));
+    let Some(missing) = needed
+        .iter()
+        .map(|path| spec.folder.join(path))
+        .find(|it| !it.exists())
+    else {
         return Ok(());
     };
-    for file in &files {
+    let mut usable = Vec::new();
+    for file in files {
         let is_inside = file
             .path
             .components()
@@ -198,8 +229,18 @@ pub fn restore(test: &mut Test, run: &RunFolder, parent: &Path) -> Result<()> {
             (false, _) => "leads outside the system's directory",
             (true, None) => "is binary, large or a key, and was not stored",
             (true, Some(text)) if text.contains(MASK) => "was stored without a secret that it contains",
-            (true, Some(_)) => continue,
+            (true, Some(_)) => {
+                usable.push(file);
+                continue;
+            }
         };
+        if is_inside && !needed.contains(&file.path) {
+            crate::output::note(&format!(
+                "note: omitting {}, which {problem}",
+                file.path.display()
+            ));
+            continue;
+        }
         return Err(Failure::Input(format!(
             "{} no longer exists, and {} {problem}\n  to fix it: put the system's files in {} again",
             missing.display(),
@@ -207,18 +248,21 @@ pub fn restore(test: &mut Test, run: &RunFolder, parent: &Path) -> Result<()> {
             spec.folder.display()
         )));
     }
-    let digest = Sha256::digest(serde_json::to_vec(&files).expect("they were read from JSON"));
+    let digest = Sha256::digest(serde_json::to_vec(&usable).expect("they were read from JSON"));
     let name = String::from_iter(digest[..6].iter().map(|byte| format!("{byte:02x}")));
-    let directory = parent.join(format!("system-files-{name}"));
-    spec.folder = write_all(&files, &directory).map_err(|error| Failure::not_writable(&directory, &error))?;
+    let directory = parent.join(format!("{RESTORED}{name}"));
+    spec.folder =
+        write_all(&usable, &directory).map_err(|error| Failure::not_writable(&directory, &error))?;
     crate::output::note(&format!(
         "note: {} no longer exists; using the run's copies of its files, in {}",
         missing.display(),
         directory.display()
     ));
-    let commands = spec.processes.iter().map(|it| &it.command).chain([&spec.command]);
-    for command in commands.filter(|it| !it.is_empty()) {
-        crate::output::note(&format!("note: the nodes execute: {}", command.join(" ")));
+    for (key, command) in spec.commands().iter().filter(|(_, it)| !it.is_empty()) {
+        crate::output::note(&format!("note: `{key}` executes: {}", command.join(" ")));
+    }
+    if let Some(workload) = spec.workload_file() {
+        crate::output::note(&format!("note: the workload is {}", workload.display()));
     }
     test.set_spec(Some(spec));
     Ok(())
@@ -356,13 +400,43 @@ mod tests {
         for (path, text, problem) in [
             ("../escaped", Some(""), "leads outside"),
             ("/nonexistent/escaped", Some(""), "leads outside"),
-            ("server", None, "was not stored"),
-            ("login.sh", Some(MASK), "without a secret"),
+            ("bin/node.sh", None, "was not stored"),
+            ("bin/node.sh", Some(MASK), "without a secret"),
         ] {
             let files = serde_json::json!([{"path": "bin/node.sh", "bytes": 0, "text": ""}, {"path": path, "bytes": 0, "text": text}]);
             fs::write(run.path().join(STORED), files.to_string()).unwrap();
             assert!(directory().unwrap_err().to_string().contains(problem), "{path}");
         }
+        let files = serde_json::json!([{"path": "bin/node.sh", "bytes": 0, "text": ""}, {"path": "server", "bytes": 9}]);
+        fs::write(run.path().join(STORED), files.to_string()).unwrap();
+        let mut restored = test.clone();
+        restore(&mut restored, &run, run.path()).unwrap();
+        let server = restored.spec().unwrap().folder.join("server");
+        let error = format!("sh: 1: {}: not found", server.display());
+        assert_eq!(missing(&restored, &[&error]), Some(server));
+    }
+
+    #[test]
+    fn an_imported_package_is_stored() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("store")).unwrap();
+        for (name, text) in [
+            (
+                "system.toml",
+                "name = 'mine'\ncommand = ['./node.py']\nread-mode = [{ name = 'any' }]",
+            ),
+            ("node.py", "from store.wal import Log"),
+            ("store/wal.py", ""),
+            ("store/data.bin", ""),
+        ] {
+            fs::write(dir.path().join(name), text).unwrap();
+        }
+        let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
+        let files = collect(&configure(TestOptions::from_command(&line).unwrap()).unwrap());
+        assert_eq!(
+            Vec::from_iter(files.iter().map(|it| &it.path)),
+            ["node.py", "store/wal.py"].map(Path::new)
+        );
     }
 
     #[test]

@@ -41,7 +41,7 @@ fn a_run_is_reproduced_after_its_program_was_deleted() {
     }
     assert_contains(
         &workspace.expect("repro store/latest --runs 1", 1),
-        &["the nodes execute:", "1 of 1 run reproduced a violation"],
+        &["`command` executes:", "1 of 1 run reproduced a violation"],
     );
 }
 
