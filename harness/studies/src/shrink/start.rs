@@ -108,8 +108,12 @@ pub(super) fn choose(
             // A fault may name a node that only an earlier one adds.
             Err(Stop::Failed(Failure::Input(_))) if is_part => continue,
             Err(Stop::Budget) if origin == Origin::Diagnosis => continue,
-            // A part that has passed once may fail less often than an original that was not measured.
-            Err(Stop::Budget) if has_measured_whole => return Ok(best),
+            // A part that seldom fails may be worse than an original that was not measured.
+            Err(Stop::Budget)
+                if has_measured_whole || best.as_ref().is_some_and(|it| it.measured.is_reliable()) =>
+            {
+                return Ok(best);
+            }
             Err(stop) => {
                 best.inspect(|it| remove(&it.measured.best.folder));
                 return Err(stop);
@@ -253,11 +257,11 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_the_budget_does_not_select_an_episode_that_has_passed() {
+    fn the_end_of_the_budget_does_not_select_an_episode_that_seldom_fails() {
         let rate: Rate = |setup| if setup.is_repeated() { 0.5 } else { 1.0 };
         for seconds in (20..200).step_by(5) {
             for it in choices_within(Origin::Episode, rate, Duration::from_secs(seconds)) {
-                assert_eq!(it.measured.tally.failed, it.measured.tally.of, "{seconds} s");
+                assert!(it.measured.is_reliable(), "{seconds} s");
             }
         }
     }
