@@ -374,6 +374,10 @@ fn too_rare(stored: &Stored, bench: &Bench) -> String {
         stored.path.display(),
         output::plural(bench.player.runs().into(), "run"),
     );
+    let runs = match bench.steps.iter().map(|step| step.without_verdict).sum::<u32>() {
+        0 => runs,
+        unknown => format!("{runs}, {unknown} of them without a verdict"),
+    };
     match bench.steps.iter().map(|step| step.tally.failed).sum::<u32>() {
         0 => format!(
             "{path} did not fail again in {runs}: it cannot be shrunk\n  to fix it: see how often it fails with \
