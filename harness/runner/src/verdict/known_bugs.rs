@@ -8,7 +8,7 @@ use crate::config::test_file::Test;
 
 const FITS: &str = "this fits a known problem of";
 
-/// The sentences that [`attribute`] has added to a finding.
+/// The sentences of a finding that name known bugs.
 #[must_use]
 pub fn of_finding(finding: &Finding) -> Vec<String> {
     Vec::from_iter(finding.evidence.iter().filter(|it| it.starts_with(FITS)).cloned())
