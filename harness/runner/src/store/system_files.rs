@@ -9,6 +9,7 @@ use std::path::{Component, Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use splitbrain_drivers::secrets::{MASK, redact};
+use splitbrain_reports::results::EndedNode;
 use splitbrain_systems::SystemSpec;
 
 use super::RunFolder;
@@ -17,8 +18,8 @@ use crate::failure::{Failure, Result};
 
 /// The copy, in the run's directory.
 const STORED: &str = "system-files.json";
-/// The beginning of the name of a directory with restored files.
-const RESTORED: &str = "system-files-";
+/// A file among the restored ones that names the system's original directory, if the original run started.
+const ORIGIN: &str = ".restored-from";
 /// The size limit of one file, in bytes.
 const FILE_MAX: u64 = 64 * 1024;
 /// The size limit of all files together, in bytes.
@@ -138,9 +139,29 @@ fn named(own: &SystemSpec, test: &Test) -> Vec<PathBuf> {
         .collect()
 }
 
+/// The error in the configuration that explains why these nodes exited before the load, if there is one.
+pub(crate) fn start_error(test: &Test, exits: &[&EndedNode]) -> Option<String> {
+    let output = Vec::from_iter(exits.iter().flat_map(|it| &it.last_lines));
+    if let Some(path) = missing(test, &output) {
+        return Some(format!(
+            "{} does not exist; restore it, or correct the command in the system file",
+            path.display()
+        ));
+    }
+    let original = fs::read_to_string(test.spec()?.folder.join(ORIGIN)).ok()?;
+    let exit = exits.first()?;
+    let line = exit.last_lines.last().map(|line| format!(" (`{}`)", line.trim()));
+    Some(format!(
+        "{} before the load{}, although the original run started; the stored files are probably incomplete, so put the \
+         system's files in {original} again, or install what they need",
+        exit.how,
+        line.unwrap_or_default()
+    ))
+}
+
 /// A file that the commands of a system name and that does not exist, if a failed node has reported that. The paths of a
 /// container are not those of the host.
-pub(crate) fn missing(test: &Test, output: &[&String]) -> Option<PathBuf> {
+fn missing(test: &Test, output: &[&String]) -> Option<PathBuf> {
     const ERRORS: [&str; 4] = ["no such file", "not found", "cannot find", "unable to access"];
     let spec = test.spec().filter(|spec| !spec.has_containers())?;
     let commands = spec.processes.iter().map(|it| &it.command).chain([&spec.command]);
@@ -150,32 +171,25 @@ pub(crate) fn missing(test: &Test, output: &[&String]) -> Option<PathBuf> {
         .iter()
         .filter(|line| ERRORS.iter().any(|it| line.to_lowercase().contains(it)));
     let errors = Vec::from_iter(errors.map(|line| line.replace("//", "/")));
-    // A script may need a file beside it that no command names.
-    let quoted = errors.iter().flat_map(|line| line.split([' ', ':', '\'', '"']));
-    let neighbors = quoted
-        .map(PathBuf::from)
-        .filter(|path| is_restored(spec) && path.starts_with(&spec.folder));
     named
-        .chain(neighbors)
         .chain(words.filter(|path| path.is_absolute()))
         .find(|path| !path.exists() && errors.iter().any(|line| line.contains(&*path.to_string_lossy())))
 }
 
-/// Whether the system uses the copies that [`restore`] has written.
-fn is_restored(spec: &SystemSpec) -> bool {
-    let name = spec.folder.file_name().unwrap_or_default();
-    name.to_string_lossy().starts_with(RESTORED)
-}
-
-/// The modules of the Python package with this name that is next to `path`.
+/// The modules of the Python package with this name that is next to `path`, including those of its subpackages.
 fn package(own: &SystemSpec, path: &Path, name: &str) -> Vec<String> {
-    let entries = fs::read_dir(own.folder.join(path.with_file_name(name)))
-        .into_iter()
-        .flatten()
-        .flatten();
-    let files = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    let modules = files.filter(|file| Path::new(file).extension().is_some_and(|it| it == "py"));
-    modules.map(|file| format!("{name}/{file}")).collect()
+    let entries = fs::read_dir(own.folder.join(path.with_file_name(name)));
+    let mut modules = Vec::new();
+    for entry in entries.into_iter().flatten().flatten() {
+        let inner = format!("{name}/{}", entry.file_name().to_string_lossy());
+        // The type of an entry is that of a link itself, so a cycle of links ends here.
+        if entry.file_type().is_ok_and(|it| it.is_dir()) && !inner.contains('.') {
+            modules.extend(package(own, path, &inner));
+        } else if entry.path().extension().is_some_and(|it| it == "py") {
+            modules.push(inner);
+        }
+    }
+    modules
 }
 
 /// The files next to `path` that its text names, or imports as Python modules.
@@ -248,9 +262,17 @@ pub fn restore(test: &mut Test, run: &RunFolder, parent: &Path) -> Result<()> {
             spec.folder.display()
         )));
     }
+    if run.read_results().is_ok_and(|it| it.load_end_ns.is_some()) {
+        let text = spec.folder.display().to_string();
+        usable.push(StoredFile {
+            path: ORIGIN.into(),
+            bytes: text.len() as u64,
+            text: Some(text),
+        });
+    }
     let digest = Sha256::digest(serde_json::to_vec(&usable).expect("they were read from JSON"));
     let name = String::from_iter(digest[..6].iter().map(|byte| format!("{byte:02x}")));
-    let directory = parent.join(format!("{RESTORED}{name}"));
+    let directory = parent.join(format!("system-files-{name}"));
     spec.folder =
         write_all(&usable, &directory).map_err(|error| Failure::not_writable(&directory, &error))?;
     crate::output::note(&format!(
@@ -409,17 +431,13 @@ mod tests {
         }
         let files = serde_json::json!([{"path": "bin/node.sh", "bytes": 0, "text": ""}, {"path": "server", "bytes": 9}]);
         fs::write(run.path().join(STORED), files.to_string()).unwrap();
-        let mut restored = test.clone();
-        restore(&mut restored, &run, run.path()).unwrap();
-        let server = restored.spec().unwrap().folder.join("server");
-        let error = format!("sh: 1: {}: not found", server.display());
-        assert_eq!(missing(&restored, &[&error]), Some(server));
+        assert!(!directory().unwrap().join("server").exists());
     }
 
     #[test]
     fn an_imported_package_is_stored() {
         let dir = tempfile::tempdir().unwrap();
-        fs::create_dir(dir.path().join("store")).unwrap();
+        fs::create_dir_all(dir.path().join("store/disk")).unwrap();
         for (name, text) in [
             (
                 "system.toml",
@@ -428,6 +446,7 @@ mod tests {
             ("node.py", "from store.wal import Log"),
             ("store/wal.py", ""),
             ("store/data.bin", ""),
+            ("store/disk/page.py", ""),
         ] {
             fs::write(dir.path().join(name), text).unwrap();
         }
@@ -435,7 +454,7 @@ mod tests {
         let files = collect(&configure(TestOptions::from_command(&line).unwrap()).unwrap());
         assert_eq!(
             Vec::from_iter(files.iter().map(|it| &it.path)),
-            ["node.py", "store/wal.py"].map(Path::new)
+            ["node.py", "store/disk/page.py", "store/wal.py"].map(Path::new)
         );
     }
 

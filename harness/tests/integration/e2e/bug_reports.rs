@@ -86,6 +86,22 @@ fn an_archive_reproduces_a_known_bug_after_the_original_is_deleted() {
 }
 
 #[test]
+fn incomplete_stored_files_are_no_crash() {
+    let workspace = forgetful("");
+    // Hidden files are not stored.
+    workspace.write(".settings", "");
+    let script = workspace.read("node.sh");
+    let check = "test -f ${0%/*}/.settings || { echo no settings >&2; exit 1; }";
+    workspace.write("node.sh", &format!("{check}\n{script}"));
+    workspace.run(LOAD, 1);
+    fs::remove_file(workspace.path("node.sh")).unwrap();
+    let output = workspace.expect("repro store/latest --runs 1", 4);
+    assert_contains(&output, &["0 of 1 run reproduced", "1 run without a verdict"]);
+    let results = workspace.read("store/latest/repro/latest/results.json");
+    assert_contains(&results, &["probably incomplete", "no settings"]);
+}
+
+#[test]
 fn a_missing_script_is_no_crash() {
     let workspace = forgetful("");
     fs::remove_file(workspace.path("node.sh")).unwrap();

@@ -66,14 +66,10 @@ impl Conclusion<'_> {
         let directories = self.directories();
         let (after, results) = (&self.recorded.after, &mut self.results);
         let crashed = crashed(self.recorded);
-        let output = Vec::from_iter(crashed.iter().flat_map(|(ended, _)| &ended.last_lines));
-        if let Some(path) =
-            system_files::missing(self.test, &output).filter(|_| after.load_start_ns.is_none())
+        let exits = Vec::from_iter(crashed.iter().map(|(ended, _)| ended));
+        if after.load_start_ns.is_none()
+            && let Some(error) = system_files::start_error(self.test, &exits)
         {
-            let error = format!(
-                "{} does not exist; restore it, or correct the command in the system file",
-                path.display()
-            );
             results.assessment.errors.insert(0, error);
             return;
         }
