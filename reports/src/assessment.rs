@@ -79,6 +79,9 @@ pub struct Finding {
     pub last_served_ns: Option<u64>,
     /// Further observations, a sentence each.
     pub evidence: Vec<String>,
+    /// The published bugs that it fits, a sentence with a link each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub known_bugs: Vec<String>,
     /// Whether the system is known to be responsible.
     pub confirmed: bool,
     /// Why it is not confirmed.
@@ -247,6 +250,7 @@ impl Finding {
             time_ns: None,
             last_served_ns: None,
             evidence: Vec::new(),
+            known_bugs: Vec::new(),
             confirmed: true,
             caveat: None,
             run: None,
@@ -284,6 +288,13 @@ impl Finding {
             anomaly: Some("corrupt-response".to_owned()),
             ..Self::new(FindingKind::CorruptResponse, "response", "valid", summary)
         }
+    }
+
+    /// The sentences that follow its summary.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn details(&self) -> Vec<String> {
+        [self.evidence.as_slice(), &self.known_bugs].concat()
     }
 
     /// Records why the system may not be responsible. An earlier reason remains.

@@ -22,7 +22,7 @@ pub fn findings(assessment: &Assessment, shown: &str, width: usize) -> String {
             let glyph = if finding.confirmed { '✗' } else { '?' };
             text += &paragraph(&format!("{glyph} {}", shortened(&finding.sentence())), 0, width);
         }
-        text.extend(finding.evidence.iter().map(|line| paragraph(line, 2, width)));
+        text.extend(finding.details().iter().map(|line| paragraph(line, 2, width)));
         if assessment
             .findings
             .get(at + 1)

@@ -6,15 +6,7 @@ use splitbrain_systems::known_bugs::Symptoms;
 
 use crate::config::test_file::Test;
 
-const FITS: &str = "this fits a known problem of";
-
-/// The sentences of a finding that name known bugs.
-#[must_use]
-pub fn of_finding(finding: &Finding) -> Vec<String> {
-    Vec::from_iter(finding.evidence.iter().filter(|it| it.starts_with(FITS)).cloned())
-}
-
-/// Adds them to the evidence of each finding. The same symptom can have another cause, so the verdict does not change.
+/// Adds them to each finding. The same symptom can have another cause, so the verdict does not change.
 pub(crate) fn attribute(test: &Test, results: &mut RunResults) {
     let sentences = Vec::from_iter(
         results
@@ -24,7 +16,7 @@ pub(crate) fn attribute(test: &Test, results: &mut RunResults) {
             .map(|it| sentences(test, results, it)),
     );
     for (finding, sentences) in results.assessment.findings.iter_mut().zip(sentences) {
-        finding.evidence.extend(sentences);
+        finding.known_bugs = sentences;
     }
 }
 
@@ -60,6 +52,6 @@ fn sentences(test: &Test, results: &RunResults, finding: &Finding) -> Vec<String
     };
     let bugs = test.spec().into_iter().flat_map(|spec| spec.known_bugs(&found));
     let system = results.system_with_version();
-    bugs.map(|(text, url)| format!("{FITS} {system}: {text}; see {url}"))
+    bugs.map(|(text, url)| format!("this fits a known problem of {system}: {text}; see {url}"))
         .collect()
 }

@@ -11,8 +11,7 @@ pub mod evidence;
 pub(crate) mod exits;
 pub(crate) mod findings;
 pub(crate) mod group_failovers;
-#[doc(hidden)]
-pub mod known_bugs;
+pub(crate) mod known_bugs;
 pub(crate) mod limits;
 pub(crate) mod reach;
 pub(crate) mod service;

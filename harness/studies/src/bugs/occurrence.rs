@@ -111,7 +111,7 @@ impl Occurrence {
             .collect();
         let preceding = preceding.iter().map(|it| it.kind.clone()).collect();
         Self {
-            known_bugs: crate::verdict::known_bugs::of_finding(finding),
+            known_bugs: finding.known_bugs.clone(),
             location: finding.location.clone(),
             is_failed_start: finding.kind == FindingKind::Crash
                 && results.ops.total == 0

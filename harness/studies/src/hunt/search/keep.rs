@@ -187,7 +187,7 @@ fn describe(results: &RunResults, run: &Path, trial: &Trial) -> Found {
         .assessment
         .confirmed()
         .take(1)
-        .flat_map(|it| it.evidence.clone());
+        .flat_map(splitbrain_reports::assessment::Finding::details);
     let sentences = [results.reason.clone()]
         .into_iter()
         .chain(evidence)

@@ -239,7 +239,8 @@ fn lost_updates_define_their_bug_and_its_other_anomaly_belongs_first_to_the_bug_
 fn the_report_links_to_the_published_bug_that_a_finding_fits() {
     let link = "this fits a known problem of raft: it loses writes; see https://example.com/1";
     let mut finding = Finding::crash("n1", None, "");
-    finding.evidence = vec!["another sentence".to_owned(), link.to_owned()];
+    finding.evidence = vec!["another sentence".to_owned()];
+    finding.known_bugs = vec![link.to_owned()];
     let mut story = Story::default();
     story.on("bad").fail(0, &Symptom::Updates, "kill");
     for event in &mut story.nights[0].1 {
