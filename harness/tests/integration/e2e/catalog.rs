@@ -41,7 +41,9 @@ mod exclusive {
             workspace.write("faults.toml", &(workspace.read("faults.toml") + &trigger));
             // A pass needs ten successful operations of each kind, and the default mix has few compare-and-sets.
             let mix = match *system {
-                "rabbitmq" | "patroni" => "",
+                "rabbitmq" => "",
+                // PostgreSQL's `SERIALIZABLE` has a race; see docs/systems/findings.md.
+                "patroni" => "--read-mode repeatable-read",
                 _ => "--mix read=1,write=1,cas=1",
             };
             let options = "--schedule faults.toml --rate 100 --time-limit 6s --seed 1";
