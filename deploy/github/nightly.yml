@@ -3,7 +3,7 @@
 # The artifact `nights` has the dashboard, campaign.html, and the runs that it links to.
 #
 # Set the repository variable SPLITBRAIN_GIT to the URL of Splitbrain's Git repository, and SPLITBRAIN_VERSION to the
-# tag or commit to install. Without the latter, the workflow installs the newest release.
+# tag or full commit ID to install. Without the latter, the workflow installs the newest release.
 name: nightly campaign
 
 on:
@@ -96,7 +96,7 @@ jobs:
         # A shard that finishes writes its page. Only the report job fails for its findings.
         run: |
           rm -f "nights/$NIGHT/campaign.html"
-          sh deploy/campaign.sh run --budget 5h || test -e "nights/$NIGHT/campaign.html"
+          sh deploy/campaign.sh run || test -e "nights/$NIGHT/campaign.html"
       - name: Archive the results
         if: always() && steps.prepare.outcome == 'success'
         run: tar -cf shard.tar nights

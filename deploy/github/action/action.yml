@@ -69,7 +69,8 @@ runs:
         git init -q splitbrain-source
         cd splitbrain-source
         if ! git fetch -q --depth 1 "$REPOSITORY" "${VERSION:-HEAD}"; then
-          echo "::error::Cannot fetch ${VERSION:-HEAD} of Splitbrain. Check the inputs 'repository' and 'version'."
+          echo "::error::Cannot fetch ${VERSION:-HEAD} of Splitbrain. The input 'repository' must be readable" \
+            "without credentials, and 'version' must be a tag, a branch or a full commit ID."
           exit 1
         fi
         git checkout -q FETCH_HEAD

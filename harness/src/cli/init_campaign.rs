@@ -63,7 +63,9 @@ pub(super) fn init(template: &str, file: Option<&Path>, system: Option<&str>) ->
         );
         (
             text,
-            "Set BUILD_COMMAND in the workflow, and the repository variable SPLITBRAIN_GIT.".to_owned(),
+            "Set BUILD_COMMAND in the workflow. On GitHub, set the repository variables\n\
+             SPLITBRAIN_GIT to Splitbrain's Git URL, and SPLITBRAIN_VERSION to a release tag."
+                .to_owned(),
         )
     } else {
         let text = CampaignFile::text_for(&subject, path.parent().unwrap_or(Path::new("")), None)?;
