@@ -54,6 +54,7 @@ pub mod events;
 pub mod facility;
 pub mod faults;
 pub mod firewall;
+#[doc(hidden)]
 pub mod groups;
 pub mod grudge;
 pub mod impair;

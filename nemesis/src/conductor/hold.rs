@@ -25,6 +25,7 @@ pub struct Held<'a> {
 }
 
 /// The start or the end of a fault, which is due.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Step<'a> {
     /// The fault.

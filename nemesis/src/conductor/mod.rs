@@ -150,6 +150,7 @@ pub fn conduct(
 ///
 /// # Errors
 /// As [`conduct`].
+#[doc(hidden)]
 pub fn conduct_paced(
     schedule: &Schedule,
     arena: Arena<'_>,

@@ -19,6 +19,7 @@ use crate::disk::Disk;
 const DISTINCT_MAX: usize = 8;
 
 /// Why an exit is not a crash.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ExitClass {
@@ -31,6 +32,7 @@ pub enum ExitClass {
 }
 
 /// Exits of a node that were not crashes, and differ only in their numbers.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RecordedExit {

@@ -118,6 +118,7 @@ impl ScheduledFault {
     }
 
     /// The same for the leader of its scope, if it has one.
+    #[doc(hidden)]
     #[must_use]
     pub fn removes_own_leader(&self) -> bool {
         let variant = self.variant;

@@ -53,6 +53,7 @@ const ISOLATE_LEADER: FaultVariant = FaultVariant::Partition(PartitionShape::Iso
 const ISOLATE_ONE: FaultVariant = FaultVariant::Partition(PartitionShape::One);
 
 /// What a sequence is generated for.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Sequence {
     /// The fault types.

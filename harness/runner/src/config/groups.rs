@@ -24,6 +24,7 @@ type Links = BTreeSet<(usize, usize)>;
 
 impl Test {
     /// Each group with its nodes, including the exempt ones. The first has the nodes with clients.
+    #[doc(hidden)]
     #[must_use]
     pub fn node_groups(&self) -> Vec<NodeGroup> {
         let all = self.all_nodes().len() as u16;
@@ -81,6 +82,7 @@ impl Test {
     ///
     /// # Errors
     /// [`Failure::Usage`] if a fault is impossible in this cluster.
+    #[doc(hidden)]
     pub fn first_pass(&self, observed: &[GroupRecord]) -> Result<Schedule> {
         requested_variants(self)?;
         let links = observed
@@ -98,6 +100,7 @@ impl Test {
     ///
     /// # Errors
     /// [`Failure::Usage`] if the system file is invalid.
+    #[doc(hidden)]
     pub fn fault_groups(&self) -> Result<Vec<NodeGroup>> {
         let (mut groups, count) = (self.node_groups(), self.all_nodes().len());
         groups.retain(|group| group.nodes.first().is_some_and(|node| node.index() < count));

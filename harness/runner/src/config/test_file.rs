@@ -441,6 +441,7 @@ impl Test {
     }
 
     /// Whether it has the default schedule, whose faults wait for the cluster.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_paced(&self) -> bool {
         self.is_paced
@@ -454,6 +455,7 @@ impl Test {
     }
 
     /// Whether its registers get the [default load](default_load()), instead of the keys of its mix.
+    #[doc(hidden)]
     #[must_use]
     pub fn has_default_load(&self) -> bool {
         self.has_default_keys && self.has_unchanged_keys()

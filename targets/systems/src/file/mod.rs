@@ -312,6 +312,7 @@ impl SystemSpec {
     }
 
     /// The directory in the cache for the packages of `install`, if it lists valid ones.
+    #[doc(hidden)]
     #[must_use]
     pub fn package_directory(&self) -> Option<PathBuf> {
         let packages = self.install.as_ref()?.packages().ok()?.concat();

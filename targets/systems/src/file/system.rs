@@ -175,6 +175,7 @@ impl SystemSpec {
     }
 
     /// Whether the file sets the number of clients.
+    #[doc(hidden)]
     #[must_use]
     pub fn sets_clients(&self) -> bool {
         self.clients.is_some()

@@ -32,9 +32,11 @@ pub(crate) use service::{count_quiet_ops, describe_quiet_ops};
 pub const FAILOVER: &str = "failover";
 
 /// The name of the condition that the end of a hunt did not shorten the run.
+#[doc(hidden)]
 pub const LOAD_COMPLETED: &str = "load-completed";
 
 /// The name of the condition that each scope had a fault with an effect.
+#[doc(hidden)]
 pub const SCOPES_REACHED: &str = "scopes-reached";
 
 /// The name of the condition that every fault met its trigger.
@@ -55,6 +57,7 @@ pub(super) const TERMS_REPORTED: &str = "terms-reported";
 pub(super) const CORRUPTION_READ: &str = "corruption-read";
 pub(super) const COMMANDS_DURING_FAULTS: &str = "commands-during-faults";
 /// The condition that each injected type of fault affected the system. It is listed only if it is not met.
+#[doc(hidden)]
 pub const FAULTS_REACHED_SYSTEM: &str = "faults-reached-system";
 
 /// The condition that an accelerated run was not starved.

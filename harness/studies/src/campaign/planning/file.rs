@@ -215,6 +215,7 @@ impl CampaignFile {
     ///
     /// # Errors
     /// [`Failure::Usage`] if the system is invalid.
+    #[doc(hidden)]
     pub fn text_for(system: &str, directory: &Path, budget: Option<Span>) -> Result<String> {
         let known = catalog::system(system)?;
         let name = known.name().split('@').next().unwrap_or_default();
@@ -274,6 +275,7 @@ impl CampaignFile {
 }
 
 /// Whether an argument names a system, a system file or a compose file, and not a campaign file.
+#[doc(hidden)]
 #[must_use]
 pub fn names_system(path: &Path) -> bool {
     let Ok(text) = input_file::read(path, CONFIG_MIB_MAX) else {

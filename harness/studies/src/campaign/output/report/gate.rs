@@ -101,6 +101,7 @@ impl Report {
     }
 
     /// Whether the gate passes and why, in one sentence.
+    #[doc(hidden)]
     #[must_use]
     pub fn gate_sentence(&self, fail_on: FailOn) -> String {
         let (verdict, reason) = self.gate(fail_on);
