@@ -259,7 +259,14 @@ impl Client {
                 time::sleep(duration).await;
                 None
             }
-            false => Some(self.session.call(op).await),
+            false => {
+                let elements = load
+                    .generator()
+                    .large_read()
+                    .filter(|_| op.effect == Effect::Reads);
+                let factor = elements.map_or(1, super::large_reads::timeout_factor);
+                Some(self.session.call_scaled(op, factor).await)
+            }
         };
         let (refused, session_over) = exchanged
             .as_ref()

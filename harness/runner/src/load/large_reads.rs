@@ -1,8 +1,8 @@
-//! The final reads of a set that has grown for the whole run.
+//! The reads of a set that grows for the whole run.
 //!
-//! Such a read costs as much as thousands of other operations. Its timeout is therefore proportional to the size of the set, and
-//! clients take turns instead of overloading the nodes. The load has few of these reads, so they are repeated until each read mode
-//! has enough to show that it was served after the faults.
+//! Such a read costs as much as thousands of other operations, so its timeout is proportional to the size of the set. For the
+//! final reads, clients take turns instead of overloading the nodes. The load has few of these reads, so the final ones are
+//! repeated until each read mode has enough to show that it was served after the faults.
 
 use std::io;
 use std::time::Duration;
@@ -14,14 +14,20 @@ use tokio::time::{self, Instant};
 use super::Client;
 use super::final_reads::{Limits, PAUSE};
 
-/// A read may take the operation timeout once more for each time that it has this many elements.
-const ELEMENTS_PER_TIMEOUT: u64 = 20_000;
+/// A read may take the operation timeout once more for each time that it has this many elements. A document store such as
+/// CouchDB lists only some ten thousand per second, and shares that rate among all readers.
+const ELEMENTS_PER_TIMEOUT: u64 = 1_000;
+/// From this size on, the final reads take turns, and get more time in proportion.
+const ELEMENTS_IN_TURNS: u64 = 20_000;
+
+/// The factor of the operation timeout for a read of this many elements.
+pub(super) fn timeout_factor(elements: u64) -> u32 {
+    u32::try_from(1 + elements / ELEMENTS_PER_TIMEOUT).unwrap_or(u32::MAX)
+}
 
 /// What the clients share.
 pub(super) struct LargeReads {
-    /// The factor of the operation timeout.
-    scale: u32,
-    turn: Mutex<()>,
+    turn: Option<Mutex<()>>,
     limits: Limits,
     deadline: Instant,
 }
@@ -29,10 +35,9 @@ pub(super) struct LargeReads {
 impl LargeReads {
     /// For reads of this many `elements`, which begin now.
     pub(super) fn new(elements: u64, limits: Limits) -> Self {
-        let scale = u32::try_from(1 + elements / ELEMENTS_PER_TIMEOUT).unwrap_or(u32::MAX);
+        let scale = u32::try_from(1 + elements / ELEMENTS_IN_TURNS).unwrap_or(u32::MAX);
         Self {
-            scale,
-            turn: Mutex::new(()),
+            turn: (scale > 1).then(Mutex::default),
             limits,
             deadline: Instant::now() + limits.stall.saturating_mul(scale).max(limits.load),
         }
@@ -40,12 +45,11 @@ impl LargeReads {
 
     /// Performs the reads of one client. Returns its node, and whether a read succeeded there.
     pub(super) async fn run(&self, mut client: Client) -> io::Result<(usize, bool)> {
-        client.session.scale_timeout(self.scale);
         let (mut served_at, mut stalled) = (None, Duration::ZERO);
         while stalled < self.limits.stall {
-            let turn = match self.scale {
-                1 => None,
-                _ => Some(self.turn.lock().await),
+            let turn = match &self.turn {
+                None => None,
+                Some(turn) => Some(turn.lock().await),
             };
             let has_enough = client.load.served.reads(client.placement.read_mode) >= self.limits.reads_min;
             let (node, started) = (client.node(), Instant::now());
@@ -164,12 +168,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_large_set_is_read_in_turns_until_there_are_enough_reads() {
-        assert_eq!(read(2).await, (Vec::new(), 10));
+        assert_eq!(read(31).await, (Vec::new(), 10));
     }
 
     #[tokio::test]
     async fn a_node_that_is_slower_than_the_size_explains_is_reported() {
         let problem = "n1 did not complete the final reads".to_owned();
-        assert_eq!(read(3).await, (vec![problem], 0));
+        assert_eq!(read(32).await, (vec![problem], 0));
     }
 }

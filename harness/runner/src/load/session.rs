@@ -143,11 +143,6 @@ impl NodeSession {
         request_type.is_some_and(|it| self.setup.driver.omits(it))
     }
 
-    /// Multiplies the timeout of all further calls.
-    pub(super) fn scale_timeout(&mut self, factor: u32) {
-        self.setup.timeout = self.setup.timeout.saturating_mul(factor);
-    }
-
     /// Notes the version of a response, and returns it unless the system's versions mean nothing.
     pub(super) fn note_version(&mut self, version: Option<Version>) -> Option<Version> {
         let version = version.filter(|_| self.setup.has_versions)?;
@@ -164,9 +159,14 @@ impl NodeSession {
 
     /// Sends the request of `op`. Then drops a broken connection, and moves to another node if that is due.
     pub async fn call(&mut self, op: &Op) -> Exchanged {
+        self.call_scaled(op, 1).await
+    }
+
+    /// The same for a request that may take `factor` times the timeout.
+    pub(super) async fn call_scaled(&mut self, op: &Op, factor: u32) -> Exchanged {
         // Only registers have session models. The state of other workloads, such as a watch, belongs to a connection.
         let goes_on = self.keeps_identity && op.as_register().is_some();
-        let completion = self.complete(op).await;
+        let completion = self.complete(op, self.setup.timeout.saturating_mul(factor)).await;
         if self.setup.driver.routes_requests() {
             let server = completion.reply.as_ref().and_then(|reply| reply.served.node);
             self.routed_to = self.setup.nodes.iter().position(|(id, _)| Some(*id) == server);
@@ -187,7 +187,7 @@ impl NodeSession {
         }
     }
 
-    async fn complete(&mut self, op: &Op) -> Completion {
+    async fn complete(&mut self, op: &Op, timeout: Duration) -> Completion {
         let conn = match self.conn.take() {
             Some(conn) => conn,
             None => match self.connect().await {
@@ -209,7 +209,7 @@ impl NodeSession {
                     )
                 }
             },
-            timeout: self.setup.timeout,
+            timeout,
         };
         self.conn.insert(conn).call(&call).await
     }
