@@ -54,7 +54,7 @@ impl Propagation {
         )
     }
 
-    /// Waits until the final operations of the workload show every acknowledged update at each node.
+    /// Waits until the final operations of the workload show every acknowledged update at each node, and all nodes agree.
     pub(crate) async fn wait(&self, clients: &mut [Client]) -> io::Result<()> {
         let began = Instant::now();
         let deadline = began + self.most;
@@ -74,7 +74,7 @@ impl Propagation {
     }
 
     async fn has_converged(&self, clients: &mut [Client], deadline: Instant) -> io::Result<bool> {
-        let (mut places, mut counters, mut is_lagging) = (BTreeSet::new(), BTreeSet::new(), false);
+        let (mut places, mut states, mut is_lagging) = (BTreeSet::new(), BTreeSet::new(), false);
         for client in clients {
             let read_mode = client.placement.read_mode;
             if !self.read_modes.contains(&read_mode) || !places.insert((client.node(), read_mode)) {
@@ -89,11 +89,19 @@ impl Propagation {
                 }
                 previous = Some(response.value.unwrap_or_default());
             }
-            // The nodes of a counter must also agree about the indeterminate updates.
-            counters.extend(previous.and_then(|value| value.as_i64()));
+            // The nodes must also agree about the indeterminate updates.
+            states.extend(previous.as_ref().and_then(state));
             is_lagging |= client.load.generator().lagging_reads() > lagging_reads;
         }
-        Ok(!is_lagging && counters.len() <= 1)
+        Ok(!is_lagging && states.len() <= 1)
+    }
+}
+
+/// The value of a counter or the elements of a set, in a form that is equal on nodes that agree.
+fn state(read: &Value) -> Option<BTreeSet<i64>> {
+    match read {
+        Value::Array(elements) => elements.iter().map(Value::as_i64).collect(),
+        value => value.as_i64().map(|count| [count].into()),
     }
 }
 
@@ -101,4 +109,18 @@ impl Propagation {
 fn probe(client: &Client, previous: Option<&Value>) -> Option<Op> {
     let op = client.load.generator().last(client.thread, previous)?;
     Some(Op { mark: None, ..op })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn nodes_agree_whatever_the_order_of_their_elements() {
+        assert_eq!(state(&json!([2, 1])), state(&json!([1, 2])));
+        assert_ne!(state(&json!([1, 2])), state(&json!([1])));
+        assert_ne!(state(&json!(1)), state(&json!(2)));
+    }
 }

@@ -209,7 +209,7 @@ impl Set {
                 let (who, add) = (&reads[read].process, whole.calls.call(add));
                 let (element, adder) = (value(&add.argument), deed(&add));
                 format!(
-                    "process {who}'s last read lacks {element}, which another final read has from {adder}, so {NOT_CONVERGED}"
+                    "process {who}'s last read lacks {element}, which another final read has from {adder}, whose outcome is unknown, so {NOT_CONVERGED}"
                 )
             });
         }
