@@ -63,6 +63,7 @@ pub struct Models<'a> {
     legality: OnceCell<Option<Counterexample>>,
     /// Whether all keys are linearizable, or why that is unknown.
     linearizable: OnceCell<Result<bool, UnknownReason>>,
+    regular_order: OnceCell<bool>,
 }
 
 impl<'a> Models<'a> {
@@ -76,6 +77,7 @@ impl<'a> Models<'a> {
             options: options.clone(),
             legality: OnceCell::new(),
             linearizable: OnceCell::new(),
+            regular_order: OnceCell::new(),
         }
     }
 
@@ -102,6 +104,9 @@ impl<'a> Models<'a> {
         match self.linearizable() {
             Ok(true) => Verdict::Valid,
             Err(reason) if verdict.is_invalid() => Verdict::Unknown(reason.clone()),
+            _ if !verdict.is_invalid() && Consistency::Regular.implies(model) && self.has_regular_order() => {
+                Verdict::Valid
+            }
             Ok(false) | Err(_) => verdict,
         }
     }
@@ -148,6 +153,12 @@ impl<'a> Models<'a> {
     fn linearizable(&self) -> &Result<bool, UnknownReason> {
         self.linearizable
             .get_or_init(|| is_linearizable(self.history, &self.options).map_err(UnknownReason::Spent))
+    }
+
+    /// Whether some order of the writes is known to make the history regular.
+    fn has_regular_order(&self) -> bool {
+        let find = || is_linearizable(&regular::with_late_reads(self.known()), &self.options);
+        *self.regular_order.get_or_init(|| matches!(find(), Ok(true)))
     }
 
     fn beyond_legality(&self, model: Consistency) -> Result<Option<Counterexample>, UnknownReason> {

@@ -3,7 +3,7 @@
 
 use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample};
-use crate::history::{Key, Outcome};
+use crate::history::{Action, History, Key, Outcome};
 use crate::ledger::{observed, written};
 
 /// A summary of the writes of one key that had completed by some time.
@@ -49,6 +49,31 @@ pub(super) fn reads(known: &Known<'_>) -> Option<Counterexample> {
         }
     }
     None
+}
+
+/// A history that is linearizable only if some order of the writes makes this one regular, provided that it is legal.
+///
+/// Regularity differs from linearizability in that a read does not constrain the operations after it, so the reads here
+/// return last. A read of a repeated value keeps its time, or else it could be explained by a later write.
+pub(super) fn with_late_reads(known: &Known<'_>) -> History {
+    let mut history = known.history().clone();
+    let end_ns = history
+        .ops
+        .iter()
+        .map(|op| op.completed_ns.unwrap_or(op.invoked_ns))
+        .max();
+    for op in history.ops.iter_mut().filter(|op| op.action == Action::Read) {
+        let is_unique = |value| {
+            known
+                .ledger
+                .writers(op.key, value)
+                .is_some_and(|it| it.count == 1)
+        };
+        if observed(op).is_some_and(|seen| seen.is_none_or(is_unique)) {
+            op.completed_ns = end_ns;
+        }
+    }
+    history
 }
 
 impl Returned {

@@ -111,6 +111,62 @@ fn a_register_that_is_made_regular_is_found_so_and_one_that_forgets_is_not() {
     );
 }
 
+/// Whether the `rest` of the writes can follow those in `order`, such that the order agrees with real time, and no read is
+/// older than a write that completed before it began.
+fn has_order<'a>(reads: &[&Op], order: &mut Vec<&'a Op>, rest: &[&'a Op]) -> bool {
+    let is_regular = |read: &&Op| {
+        let source = order
+            .iter()
+            .position(|write| Some(Literal::writes(write)) == read.observed);
+        let newer = &order[source.map_or(0, |at| at + 1)..];
+        source.is_none_or(|at| order[at].invoked_ns <= read.end_ns())
+            && newer.iter().all(|write| write.end_ns() >= read.invoked_ns)
+    };
+    if rest.is_empty() {
+        return reads.iter().all(is_regular);
+    }
+    (0..rest.len()).any(|at| {
+        let others = [&rest[..at], &rest[at + 1..]].concat();
+        order.push(rest[at]);
+        let is_next = others.iter().all(|write| write.end_ns() >= rest[at].invoked_ns);
+        let is_found = is_next && has_order(reads, order, &others);
+        order.pop();
+        is_found
+    })
+}
+
+#[test]
+fn without_versions_a_history_is_regular_if_some_order_of_its_writes_is() {
+    let (mut beyond_linearizable, mut irregular) = (0, 0);
+    for seed in 0..cases(8_000) {
+        let mut choices = Choices::new(seed + (1 << 50));
+        let ops = 3 + choices.below(9);
+        let mut history = register(&mut choices, ops);
+        let writes = history.ops.iter().filter(|op| op.action != Action::Read).count() as u64;
+        for op in &mut history.ops {
+            op.version = None;
+            if op.action != Action::Read && choices.percent(15) {
+                op.outcome = Outcome::Info;
+            } else if op.action == Action::Read && choices.percent(15) {
+                let value = choices.below(writes + 1);
+                op.observed = Some((value > 0).then_some(Value(value.cast_signed())));
+            }
+        }
+        let (reads, writes): (Vec<&Op>, Vec<&Op>) =
+            history.ops.iter().partition(|op| op.action == Action::Read);
+        let expected = has_order(&reads, &mut Vec::new(), &writes);
+        let models = Models::new(&history, VersionScope::None, &Options::default());
+        let is_valid = models.check(Consistency::Regular).is_valid();
+        assert_eq!(is_valid, expected, "seed {seed}: {}", show(&history));
+        beyond_linearizable += u32::from(is_valid && models.holds(Consistency::Linearizable) == Some(false));
+        irregular += u32::from(!is_valid);
+    }
+    assert!(
+        beyond_linearizable > coverage(200) && irregular > coverage(500),
+        "{beyond_linearizable} {irregular}"
+    );
+}
+
 /// Without versions nobody knows which of two writes that met is the newer one.
 #[test]
 fn without_versions_only_time_tells_that_a_read_is_old() {

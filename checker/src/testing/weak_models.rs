@@ -405,6 +405,8 @@ fn weaker_models_agree_with_their_definitions() {
             let expected = match (literal.holds(model), literal.tells_all(model)) {
                 _ if is_linearizable => "valid",
                 (false, _) => "invalid",
+                // `regular.rs` compares this case with a search for an order of the writes.
+                (true, false) if Consistency::Regular.implies(model) && verdict.is_valid() => "valid",
                 (true, false) => "unknown",
                 (true, true) => "valid",
             };
