@@ -62,7 +62,7 @@ pub(crate) fn current(test: &Test, version_output: Option<&str>) -> Result<Build
 }
 
 /// The output of a version command without what differs between two invocations or must not be stored.
-fn version(output: &str) -> Option<String> {
+pub(crate) fn version(output: &str) -> Option<String> {
     // The JVM's warnings begin with its uptime: `[0.002s][warning]`.
     let is_jvm_log = |line: &&str| line.starts_with('[') && line.contains("s][");
     let lines: Vec<&str> = output.lines().filter(|line| !is_jvm_log(line)).collect();

@@ -55,7 +55,7 @@ pub fn judged(
                 .iter()
                 .filter(|known| known.serves(workload.name));
             return Err(Failure::Usage(format!(
-                "contradiction: the read mode {} cannot be used in the workload {}; use one of {}",
+                "contradiction: the read mode {} cannot be used in the workload {}; use one of {}, which a system file with [[read-mode]] tables must list too",
                 mode.name,
                 workload.name,
                 usable.map(|known| known.name).collect::<Vec<_>>().join(", ")

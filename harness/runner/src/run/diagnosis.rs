@@ -30,7 +30,7 @@ use crate::failure::{Failure, Result, host};
 use crate::load::response::interpret;
 use crate::load::{NodeSession, SessionSetup};
 use crate::store::{RunFolder, secrets};
-use crate::workload::Thread;
+use crate::workload::{Thread, Workload};
 use crate::{fetch, output};
 
 /// How many operations of a workload are generated to find one of each kind.
@@ -49,10 +49,16 @@ pub fn workload_tests(options: &TestOptions, store: &Path) -> Result<Vec<Test>> 
     let workloads: Vec<&str> = match &options.workload {
         Some(name) => vec![name],
         None => {
-            let served = catalog::served(system).into_iter();
-            let mut usable: Vec<_> = served
-                .filter(|workload| !workload.is_unsafe && claims::can_judge(system, workload))
-                .collect();
+            let served = catalog::served(system).into_iter().filter(|it| !it.is_unsafe);
+            let (mut usable, skipped): (Vec<&Workload>, Vec<&Workload>) =
+                served.partition(|it| claims::can_judge(system, it));
+            if !skipped.is_empty() {
+                let names: Vec<&str> = skipped.iter().map(|it| it.name).collect();
+                output::note_once(&format!(
+                    "note: skipping the workloads that can check no [[read-mode]] and its claim: {}",
+                    names.join(", ")
+                ));
+            }
             // The preflight check of registers waits for a cluster that is slow to serve.
             // All use one cluster, and `watch` cannot parse the deletes of `mvcc-watch`.
             usable.sort_by_key(|workload| (workload.ops.is_some(), workload.name == "mvcc-watch"));
@@ -227,7 +233,8 @@ impl<'a> Stage<'a> {
             cluster[0].transcript = node.map(|node| node.last_lines).unwrap_or_default();
             return Ok(vec![("Cluster".to_owned(), cluster)]);
         }
-        let version = fetch::version(self.system, self.test.program());
+        let version = fetch::version(self.system, self.test.program())
+            .or_else(|| crate::build::version(&fetch::version_output(self.system, self.test.program())?));
         cluster.push(finding(
             "version",
             Ok(version.unwrap_or_else(|| "not recorded; set `version-command`".to_owned())),

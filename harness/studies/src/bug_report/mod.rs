@@ -314,7 +314,8 @@ fn faults(faults: &[FaultRecord], example: Option<&Counterexample>, anomaly_ns: 
 
 fn environment(test: &Test, results: &RunResults) -> String {
     let system = test.system().ok();
-    let version = match (&results.system_version, test.spec()) {
+    let printed = results.build.as_ref().and_then(|it| it.version.as_ref());
+    let version = match (results.system_version.as_ref().or(printed), test.spec()) {
         (Some(version), _) => markdown_text(version),
         (None, Some(_)) => "not recorded (set `version-command` in the system file to record it)".to_owned(),
         (None, None) if system.is_some_and(|system| system.is_bundled()) => {
