@@ -34,6 +34,9 @@ pub(super) struct Totals {
     /// The real time of all runs, and of the effective ones.
     pub(super) seconds: f64,
     pub(super) effective_seconds: f64,
+    /// That of the runs which were planned without faults.
+    #[serde(skip)]
+    fault_free_seconds: f64,
 }
 
 /// By strategy.
@@ -52,6 +55,9 @@ impl Effort {
         totals.runs += 1;
         totals.faults += results.faults.len() as u64;
         totals.seconds += duration.as_secs_f64();
+        if is_complete && results.faults_scheduled == 0 && results.faults.is_empty() {
+            totals.fault_free_seconds += duration.as_secs_f64();
+        }
         if is_complete
             && has_served(results)
             && results
@@ -72,19 +78,23 @@ impl Effort {
         let further = ((default_run / SECONDS_PER_RUN).floor() - 1.0).max(0.0);
         let runs = sum(|it| it.effective_runs as f64) + further;
         let effective = sum(|it| it.effective_seconds);
-        let (runs_min, total) = (
-            (seconds / SECONDS_PER_RUN).floor().min(RUNS_MIN),
-            seconds.max(sum(|it| it.seconds)),
-        );
+        let total = seconds.max(sum(|it| it.seconds));
+        // The hunt itself chose to spend that time on runs that cannot be effective.
+        let with_faults = seconds * (1.0 - sum(|it| it.fault_free_seconds) / total);
+        let runs_min = (with_faults / SECONDS_PER_RUN).floor().min(RUNS_MIN);
         let problem = if effective < EFFECTIVE_MIN * total {
             format!("took only {effective:.0} of {total:.0} s")
         } else if runs < runs_min && !is_finite {
-            format!("numbered only {runs}, but a pass needs {runs_min}")
+            format!("count as only {runs}, but a pass needs {runs_min}")
         } else {
             return None;
         };
-        let fix =
-            "raise --budget or --jobs, lower `rate` in the system file, or fix what `splitbrain run` reports";
+        let fix = match self.0.values().all(|it| it.effective_runs == it.runs) {
+            true => "raise --budget or --jobs",
+            false => {
+                "raise --budget or --jobs, lower `rate` in the system file, or fix what `splitbrain run` reports"
+            }
+        };
         let detail = format!(
             "The runs that injected a fault, served their clients and were complete {problem}; {fix}."
         );
@@ -125,6 +135,29 @@ mod tests {
         assert!(!is_enough(false, 50, true, (6, 30)));
         assert!(!is_enough(true, 2, true, (6, 30)));
         assert!(!is_enough(true, 50, false, (6, 30)));
+    }
+
+    #[test]
+    fn complete_runs_that_plan_no_fault_raise_only_the_required_time() {
+        let faulty = RunResults {
+            faults: vec![FaultRecord {
+                proven: true,
+                ..FaultRecord::default()
+            }],
+            ..RunResults::default()
+        };
+        for (seconds, is_complete, is_enough) in [(120, true, true), (120, false, false), (200, true, false)]
+        {
+            let mut effort = Effort::default();
+            effort.add("bursts", Duration::from_secs(50), &faulty, true);
+            effort.add(
+                "contention",
+                Duration::from_secs(seconds),
+                &RunResults::default(),
+                is_complete,
+            );
+            assert_eq!(effort.gap(50.0 + seconds as f64, false).is_none(), is_enough);
+        }
     }
 
     #[test]
