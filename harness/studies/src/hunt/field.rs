@@ -164,7 +164,8 @@ impl Field {
     }
 
     /// A few types of fault for one run: those that the user still waits for, or else some that are drawn by their weights.
-    pub(super) fn swarm(&self, random: &mut Random) -> Vec<FaultKind> {
+    /// Without `has_episodes`, no other strategy injects most types, so the untested ones are preferred.
+    pub(super) fn swarm(&self, has_episodes: bool, random: &mut Random) -> Vec<FaultKind> {
         let requested = Vec::from_iter(self.untested.requested_kinds());
         // A type that never takes effect must not get every run.
         if (1..=KINDS_MAX as usize).contains(&requested.len()) && random.below(4) > 0 {
@@ -172,12 +173,28 @@ impl Field {
         }
         let repeated = |(kind, weight): &(FaultKind, u32)| std::iter::repeat_n(*kind, *weight as usize);
         let mut left: Vec<FaultKind> = self.kinds.iter().flat_map(repeated).collect();
+        let untested = self.untested.kinds();
+        let mut count = 1 + random.below(KINDS_MAX);
+        if !has_episodes && left.iter().any(|it| untested.contains(it)) && random.below(4) > 0 {
+            left.retain(|it| untested.contains(it));
+            count = KINDS_MAX;
+        }
         let mut swarm = Vec::new();
-        for _ in 0..=random.below(KINDS_MAX) {
+        for _ in 0..count {
             swarm.extend((!left.is_empty()).then(|| random.choose(&left)));
             left.retain(|kind| !swarm.contains(kind));
         }
         swarm
+    }
+
+    /// The default workload of the system if the hunt has it, or else its first.
+    pub(super) fn usual_workload(&self) -> Option<&'static Workload> {
+        let usual = catalog::workload_of(self.system, None).ok().map(|it| it.name);
+        let mut workloads = self.workloads.iter();
+        workloads
+            .find(|it| Some(it.name) == usual)
+            .or(self.workloads.first())
+            .copied()
     }
 
     /// Mostly registers, and otherwise any other workload.

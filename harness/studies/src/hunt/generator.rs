@@ -13,7 +13,6 @@ use super::pacing::Times;
 use super::steps::Steps;
 use super::strategy::{Method, Strategy};
 use super::trial::Trial;
-use crate::catalog;
 use crate::workload::{Random, Workload};
 
 /// The least and the greatest duration of the load.
@@ -136,12 +135,7 @@ impl Generator {
         if kinds.is_empty() {
             return None;
         }
-        let usual = catalog::workload_of(field.system, None).ok().map(|it| it.name);
-        let workload = *field
-            .workloads
-            .iter()
-            .find(|it| Some(it.name) == usual)
-            .or(field.workloads.first())?;
+        let workload = field.usual_workload()?;
         let mut load = Load::Default.flags(field, workload, &kinds, 0, &mut self.random);
         load.push((
             "nemesis".to_owned(),
@@ -166,7 +160,7 @@ impl Generator {
         let is_first = !self.first.is_empty();
         let load_ms = if is_first { FIRST_MS } else { load_ms };
         let workload = self.first.pop().unwrap_or_else(|| field.workload(random));
-        let mut kinds = field.swarm(random);
+        let mut kinds = field.swarm(times.has_episodes(field, field.sizes[0]), random);
         // The first runs must be short, and each replacement of a server extends a run until it is complete.
         let is_requested = field
             .untested

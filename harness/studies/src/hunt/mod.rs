@@ -81,8 +81,8 @@ pub struct HuntOptions {
     /// Set an option of the system. Repeat it or separate settings with commas; `,,` is a literal comma
     #[arg(long, value_name = "NAME=VALUE")]
     option: Vec<String>,
-    /// Search time. The last runs then recover and finish, which takes up to the recovery time. A failure is
-    /// shrunk for the rest of the budget, and at least half as long
+    /// Search time. The last runs then recover and finish, which takes up to the recovery time, and one that
+    /// stalls is repeated. A failure is shrunk for the rest of the budget, and at least half as long
     #[arg(
         long,
         visible_alias = "time-limit",
@@ -243,6 +243,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     let test = config::configure(TestOptions {
         system: Some(named_system.to_owned()),
         nodes: Some(field.sizes[0]),
+        workload: field.usual_workload().map(|it| it.name.to_owned()),
         failover_time: options.failover_time,
         upgrade_to: options.upgrade_to.clone(),
         build: options.build.clone(),

@@ -122,8 +122,8 @@ impl Strategy {
         match self.method {
             // Only bursts go through the read modes, workloads and faults that a pass requires.
             Method::Bursts if !field.untested.gaps().is_empty() => LARGE_SHARE,
-            // The bugs of a system that cannot fail over are mostly races between clients.
-            Method::Contention if !times.has_episodes(field, field.sizes[0]) => LARGE_SHARE,
+            // Without episodes, only bursts inject most faults, and the other bugs are races between clients.
+            Method::Bursts | Method::Contention if !times.has_episodes(field, field.sizes[0]) => LARGE_SHARE,
             _ => self.share,
         }
     }

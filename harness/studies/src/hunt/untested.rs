@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::assessment::Gap;
+use splitbrain_reports::assessment::{Gap, Limit};
 use splitbrain_reports::results::{ClaimVerdict, FaultRecord, JOINT, RunResults};
 
 use super::field::Field;
@@ -49,6 +49,10 @@ impl Untested {
             is_partial: options.crash_points || !options.strategy.is_empty(),
             ..Self::default()
         }
+    }
+
+    pub(super) fn kinds(&self) -> &[FaultKind] {
+        &self.kinds
     }
 
     pub(super) fn requested_kinds(&self) -> impl Iterator<Item = FaultKind> {
@@ -132,20 +136,22 @@ impl Untested {
         without_effect.chain(of_names).collect()
     }
 
-    /// Sentences about the rest, which does not prevent a pass.
+    /// The untested types of fault that a pass does not require. As a limit, they reach the report of a campaign too.
+    pub(super) fn limit(&self) -> Option<Limit> {
+        let is_optional = |kind: &&FaultKind| self.is_partial || !self.requested.contains(kind);
+        let names = Vec::from_iter(self.kinds.iter().filter(is_optional).map(|kind| kind.name()));
+        let detail = format!("no complete run tested the faults {}", names.join(", "));
+        (!names.is_empty()).then(|| Limit::of_run("untested-faults", detail, None))
+    }
+
+    /// Sentences about the read modes and workloads that do not prevent a pass.
     pub(super) fn omissions(&self) -> Vec<String> {
-        let kinds = self
-            .kinds
-            .iter()
-            .filter(|kind| self.is_partial || !self.requested.contains(kind));
-        let modes = self.read_modes.iter().copied().filter(|_| self.is_partial);
-        let others = [
-            ("Read modes", Vec::from_iter(modes)),
-            ("Faults", Vec::from_iter(kinds.map(|kind| kind.name()))),
-        ]
-        .into_iter()
-        .filter(|(_, names)| !names.is_empty())
-        .map(|(what, names)| format!("{what} that no complete run tested: {}.", names.join(", ")));
+        let others = (self.is_partial && !self.read_modes.is_empty()).then(|| {
+            format!(
+                "Read modes that no complete run tested: {}.",
+                self.read_modes.join(", ")
+            )
+        });
         let fix = match (self.requires_workloads, self.is_partial) {
             (true, _) => "Raise --budget",
             (false, true) => "Select one with --workload",
@@ -241,9 +247,21 @@ mod tests {
         assert!(gaps_after(rejected, true).contains("fault power;"));
         assert_eq!(gaps_after(run("b", Power), true), "");
         assert_eq!(
-            untested.omissions(),
-            ["Faults that no complete run tested: pause."]
+            untested.limit().unwrap().detail,
+            "no complete run tested the faults pause"
         );
+    }
+
+    #[test]
+    fn without_episodes_most_bursts_take_the_untested_faults() {
+        let mut field = Field::unrestricted("raft");
+        field.untested.kinds = vec![FaultKind::Terminate];
+        let count = |has_episodes| {
+            let mut random = crate::workload::Random::new(1, "test");
+            let swarms = (0..100).map(|_| field.swarm(has_episodes, &mut random));
+            swarms.filter(|it| it.contains(&FaultKind::Terminate)).count()
+        };
+        assert!(count(false) > 60 && count(true) < 30);
     }
 
     #[test]

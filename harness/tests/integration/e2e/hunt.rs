@@ -185,6 +185,16 @@ fn a_hunt_whose_strategy_was_impossible_is_not_stored_as_a_pass() {
 }
 
 #[test]
+fn a_default_workload_that_cannot_check_the_claim_is_skipped() {
+    let workspace = support::Workspace::new();
+    let system = "name = 'mine'\ncommand = ['false']\nworkloads = ['register', 'set']\n\
+        read-mode = [{ name = 'any', claim = 'eventual' }]";
+    workspace.write("system.toml", system);
+    let output = workspace.expect("hunt system.toml --jobs 1 --budget 1s", 3);
+    support::assert_contains(&output, &["exited with status 1"]);
+}
+
+#[test]
 fn a_hunt_names_the_workloads_that_had_no_run() {
     let workspace = support::Workspace::new();
     let hunt = "hunt zab --workload=register,set --nemesis=pause --no-simulator --jobs=1 --budget=1s";

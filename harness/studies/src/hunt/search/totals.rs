@@ -113,6 +113,9 @@ impl Search<'_> {
                 assessment.gaps.push(Gap::new(UNFINISHED, detail, Some(fix)));
             }
         }
+        if record.found.is_none() || self.keeps_going {
+            assessment.limits.extend(self.field.untested.limit());
+        }
         if record.found.is_none() && !self.only_surveys {
             assessment.limits.extend(self.crash_points.limit());
         }
