@@ -254,9 +254,8 @@ fn keep_evidence(bug: &mut Bug, night: &str, seen: &Observation<'_>) {
         bug.add_fallback(&found.reproducer);
     }
     if let Some(run) = &found.run {
-        // The report gives the rate of the reproducer, so its run is the better example of a regression.
-        if bug.example.is_none() || bug.state == State::Regressed && found.replayed.as_ref() == Some(&bug.id)
-        {
+        // A failed replay shows what the bug looks like in this build, which may differ after a partial fix.
+        if bug.example.is_none() || found.replayed.as_ref() == Some(&bug.id) {
             set_example(bug, run);
             bug.summary.clone_from(&occurrence.summary);
             bug.notes.clone_from(&occurrence.known_bugs);

@@ -54,7 +54,7 @@ pub(crate) struct Bug {
     /// The bugs that the user has marked as its duplicates.
     #[serde(default)]
     duplicates: Vec<Identity>,
-    /// The finding of the run with which it appeared or returned.
+    /// The finding of its latest failed replay, or else of the run with which it appeared or returned.
     pub(crate) summary: String,
     /// The published bugs that this finding fits.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

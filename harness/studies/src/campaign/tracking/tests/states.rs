@@ -3,6 +3,22 @@
 use super::*;
 
 #[test]
+fn a_failed_replay_replaces_the_evidence_of_an_earlier_build() {
+    let mut story = with_loss(5, 5);
+    let last = story.nights.len();
+    let id = story.ledger_of(last).bugs.remove(0).id;
+    story.on("partial fix").fail(0, &Symptom::Updates, "kill");
+    let Some(Event::Found(found)) = story.nights[last].1.last_mut() else {
+        panic!()
+    };
+    (found.unit, found.replayed) = (None, Some(id));
+    found.occurrences[0].summary = "a dirty read".to_owned();
+    let bug = story.ledger_of(last + 1).bugs.remove(0);
+    assert_eq!(bug.summary, "a dirty read");
+    assert_eq!(bug.example.unwrap().night, bug.last_seen);
+}
+
+#[test]
 fn the_replays_of_a_fix_suffice_to_tell_a_second_bug_from_it() {
     let mut story = with_loss(5, 5);
     story.on("fix").replay(Replay::Clean);
