@@ -214,7 +214,8 @@ fn mentioned(own: &SystemSpec, path: &Path, text: &str) -> Vec<PathBuf> {
     paths.filter(|path| own.folder.join(path).is_file()).collect()
 }
 
-/// Makes the test of a `run` use its stored files if one that the system file names is gone. They are written to a directory in `parent`.
+/// Makes the test of a `run` use its stored files if one that the system file names is gone, or their whole directory. They
+/// are written to a directory in `parent`.
 ///
 /// # Errors
 /// [`Failure::Input`] if the content of a file was not stored, or its name leads outside the system's directory.
@@ -229,6 +230,7 @@ pub fn restore(test: &mut Test, run: &RunFolder, parent: &Path) -> Result<()> {
     let Some(missing) = needed
         .iter()
         .map(|path| spec.folder.join(path))
+        .chain(spec.path().map(|_| spec.folder.clone()))
         .find(|it| !it.exists())
     else {
         return Ok(());
