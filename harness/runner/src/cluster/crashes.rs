@@ -19,7 +19,8 @@ pub(crate) fn unwatched_limit(nodes: &[Node]) -> Option<Limit> {
         "crashes of child processes on {} are detected only if a declared process exits too",
         names(nodes)
     );
-    let advice = "start the server with `exec`, or add its crash message to `forbidden-logs`".to_owned();
+    let advice = "add their crash messages to `forbidden-logs`, or use `exec` if a script starts the server"
+        .to_owned();
     (!nodes.is_empty()).then(|| Limit::of_configuration("child-processes", detail, Some(advice)))
 }
 

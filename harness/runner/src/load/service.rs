@@ -10,6 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use keys::Keys;
+use splitbrain_drivers::secrets::{Length, truncated};
 
 /// Fewer consecutive failures may be chance.
 pub(crate) const FAILURES_MIN: u64 = 5;
@@ -183,7 +184,7 @@ impl Entry {
         self.last_failure = Failure {
             invoked_ns,
             receiver: attempt.receiver,
-            error: error.chars().take(ERROR_CHARS_MAX).collect(),
+            error: truncated(error, Length::Chars(ERROR_CHARS_MAX), "…"),
             cause,
         };
         if let Some(key) = attempt.key.filter(|_| self.last_served_ns() >= Some(healed_ns)) {

@@ -235,9 +235,9 @@ pub(super) fn finish(
             }
             None => simulator::minimise(&found.again, &options.store),
         };
-        // What was found stands, whatever becomes of this.
+        // The finding stands even if it cannot be shrunk.
         if let Err(failure) = minimised {
-            output::note(&format!("error: {failure}"));
+            output::note(&format!("note: the run was not shrunk: {failure}"));
         }
     }
     Ok(Exit::Violation)

@@ -113,15 +113,15 @@ impl Observed {
             assessment.limits.push(Limit::of_run(&gap.name, detail, None));
         }
         for gap in &mut assessment.gaps {
-            let place = match &gap.run {
-                Some(run) => format!("In the run {}", run.display()),
-                None => format!("No complete run closed the gap `{}`. In the first", gap.name),
-            };
             let advice = gap
                 .advice
                 .as_ref()
                 .map_or_else(String::new, |it| format!("; {it}"));
-            gap.detail = format!("{place}, {}{advice}.", gap.detail);
+            let Gap { name, detail, .. } = &gap;
+            gap.detail = match &gap.run {
+                Some(run) => format!("In a run, {detail}{advice}. See {}", run.display()),
+                None => format!("No complete run closed the gap `{name}`. In the first, {detail}{advice}."),
+            };
         }
         if record.found.is_none() {
             assessment.gaps.splice(0..0, record.evidence_gap());
@@ -214,11 +214,8 @@ mod tests {
         observed.add(&samples::run(&[]), Path::new("clean"));
         let assessment = assessment(&observed);
         assert_eq!(exit(&assessment), Exit::Unknown);
-        assert!(
-            assessment.gaps[0]
-                .detail
-                .starts_with("In the run died, the history")
-        );
+        let detail = &assessment.gaps[0].detail;
+        assert!(detail.starts_with("In a run, the history") && detail.ends_with("See died"));
         assert_eq!(observed.all.runs().last(), Some(Path::new("died")));
     }
 

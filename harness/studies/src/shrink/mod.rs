@@ -253,7 +253,7 @@ fn look(
                 seconds => format!(", and a failing run then waits {seconds} s for a recovery"),
             };
             return Err(Failure::Usage(format!(
-                "--budget {} is too short for one run: the load alone takes {}{wait}; run `splitbrain shrink` with a larger --budget",
+                "a budget of {} is too short for one run: the load alone takes {}{wait}; run `splitbrain shrink` with a larger --budget",
                 options.budget(stored),
                 stored.test.time_limit
             )));

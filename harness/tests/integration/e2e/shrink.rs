@@ -178,7 +178,7 @@ fn what_is_no_failed_run_is_refused_with_what_to_do() {
     // Its load alone takes half a minute.
     refused(
         &[run, "--time-limit", "1s"],
-        &["--budget 1s is too short for one run"],
+        &["a budget of 1s is too short for one run"],
     );
     assert!(!root.path().join("store/raft-register-shrunk").join("x").exists());
     let left = fs::read_dir(root.path().join("store/raft-register-shrunk")).unwrap();

@@ -28,6 +28,8 @@ impl Search<'_> {
         // A stalled run is repeated even after the end of the budget. Its failed recovery counts only at speed 1.
         let (times, stalled) = (self.pacing.times(), self.stalls.next());
         let speed = if stalled.is_some() {
+            self.status
+                .print("note: a cluster did not recover; repeating its run alone, even beyond the budget");
             1
         } else {
             self.governor.speed()

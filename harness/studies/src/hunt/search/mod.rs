@@ -388,10 +388,10 @@ impl<'a> Search<'a> {
 
     fn show_progress(&mut self) {
         let text = format!(
-            "{}, {} in parallel; {}; {}",
+            "{} finished with {}, {} running; {}",
             plural(self.record.runs, "run"),
-            self.executor.running(),
             plural(self.record.faults, "fault"),
+            self.executor.running(),
             match self.executor.left() {
                 Duration::ZERO => "waiting for the last verdicts".to_owned(),
                 left => format!("{} left", roughly(left)),
