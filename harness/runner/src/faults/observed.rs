@@ -88,7 +88,7 @@ impl Observer for Observed<'_> {
         // The workload may not repeat a request that failed.
         let recent_ns = self
             .now_ns()
-            .saturating_sub((REPEAT_TIME + 2 * test.op_timeout.0).as_nanos() as u64);
+            .saturating_sub((REPEAT_TIME + 2 * load.read_timeouts() * test.op_timeout.0).as_nanos() as u64);
         let state = |it: &Pending| match it.failures > 0 && it.last_failure.invoked_ns >= recent_ns {
             true => Serving::Refused,
             false => Serving::Untested,

@@ -260,11 +260,11 @@ impl Client {
                 None
             }
             false => {
-                let elements = load
-                    .generator()
-                    .large_read()
-                    .filter(|_| op.effect == Effect::Reads);
-                let factor = elements.map_or(1, super::large_reads::timeout_factor);
+                let factor = if op.effect == Effect::Reads {
+                    load.read_timeouts()
+                } else {
+                    1
+                };
                 Some(self.session.call_scaled(op, factor).await)
             }
         };

@@ -30,6 +30,7 @@ pub(crate) struct Clients {
     stop: watch::Sender<bool>,
     tasks: JoinSet<io::Result<Client>>,
     op_timeout: Duration,
+    load: Arc<Load>,
 }
 
 fn name(thread: usize) -> String {
@@ -119,6 +120,7 @@ impl Clients {
             stop,
             tasks,
             op_timeout: test.op_timeout.0,
+            load: Arc::clone(load),
         }
     }
 
@@ -135,8 +137,8 @@ impl Clients {
     /// the first that failed.
     pub(crate) async fn drain(mut self) -> (Vec<Client>, Result<()>) {
         self.stop.send_replace(true);
-        // A call may have to connect first, and to take its session along: each has the same time limit as the op.
-        let patience = self.op_timeout * 3 + DRAIN_GRACE;
+        // A call may have to connect first, and to take its session along: each may take the operation timeout.
+        let timeout = self.op_timeout * (2 + self.load.read_timeouts()) + DRAIN_GRACE;
         let (mut clients, mut first) = (Vec::new(), Ok(()));
         let all = async {
             while let Some(ended) = self.tasks.join_next().await {
@@ -146,7 +148,7 @@ impl Clients {
                 }
             }
         };
-        let _ = time::timeout(patience, all).await;
+        let _ = time::timeout(timeout, all).await;
         (clients, first)
     }
 }

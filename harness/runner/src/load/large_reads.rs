@@ -11,8 +11,8 @@ use splitbrain_checker::history::Outcome;
 use tokio::sync::Mutex;
 use tokio::time::{self, Instant};
 
-use super::Client;
 use super::final_reads::{Limits, PAUSE};
+use super::{Client, Load};
 
 /// A read may take the operation timeout once more for each time that it has this many elements. A document store such as
 /// CouchDB lists only some ten thousand per second, and shares that rate among all readers.
@@ -20,9 +20,12 @@ const ELEMENTS_PER_TIMEOUT: u64 = 1_000;
 /// From this size on, the final reads take turns, and get more time in proportion.
 const ELEMENTS_IN_TURNS: u64 = 20_000;
 
-/// The factor of the operation timeout for a read of this many elements.
-pub(super) fn timeout_factor(elements: u64) -> u32 {
-    u32::try_from(1 + elements / ELEMENTS_PER_TIMEOUT).unwrap_or(u32::MAX)
+impl Load {
+    /// How many operation timeouts a read may take now.
+    pub(crate) fn read_timeouts(&self) -> u32 {
+        let elements = self.generator().large_read().unwrap_or(0);
+        u32::try_from(1 + elements / ELEMENTS_PER_TIMEOUT).expect("a set fits into memory")
+    }
 }
 
 /// What the clients share.
@@ -84,7 +87,7 @@ mod tests {
     use crate::config::options::TestOptions;
     use crate::history::{Clock, Encoding, Recorder};
     use crate::load::final_keys::FinalKeys;
-    use crate::load::{Load, NodeSession, Pace, SessionSetup, final_reads};
+    use crate::load::{NodeSession, Pace, SessionSetup, final_reads};
     use crate::workload::Thread;
 
     const TIMEOUT: Duration = Duration::from_millis(500);

@@ -80,7 +80,8 @@ impl ServiceWait<'_> {
     pub(super) async fn wait(&self, recovery: &Recovery, recovery_time: Duration) -> Unserved {
         self.load.service.expect_failed();
         let (began, mut sampled) = (Instant::now(), Instant::now());
-        let (cutoff_ns, request_wait) = (self.load.pen.clock().now_ns(), REQUEST_WAIT + 2 * self.op_timeout);
+        let cutoff_ns = self.load.pen.clock().now_ns();
+        let request_wait = REQUEST_WAIT + 2 * self.load.read_timeouts() * self.op_timeout;
         let mut overload = self.measure_overload();
         loop {
             let (unserved, waited) = (self.unserved(cutoff_ns, recovery, recovery_time), began.elapsed());
