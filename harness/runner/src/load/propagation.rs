@@ -18,6 +18,16 @@ const WAIT_MIN: Duration = Duration::from_secs(10);
 /// The pause between reads, as a share of the wait so far. Each read of a set adds all elements to the history.
 const PAUSE_SHARE: f64 = 0.1;
 
+/// What a read at each node shows.
+#[derive(PartialEq, Eq)]
+enum Progress {
+    /// A read failed, or lacked an awaited update.
+    Lagging,
+    /// The nodes differ only in other updates.
+    Disagreeing,
+    Converged,
+}
+
 /// How long the updates may take to reach all nodes.
 pub(crate) struct Propagation {
     least: Duration,
@@ -60,20 +70,20 @@ impl Propagation {
         let deadline = began + self.most;
         sleep(self.least).await;
         // Those updates have had the recovery time already. If they have arrived since, the later ones get it too.
-        if self.has_diverged && !self.has_converged(clients, deadline).await? {
+        if self.has_diverged && self.probe_nodes(clients, deadline).await? == Progress::Lagging {
             return Ok(());
         }
         if let Some(client) = clients.first() {
             client.load.generator().await_convergence();
         }
-        while Instant::now() < deadline && !self.has_converged(clients, deadline).await? {
+        while Instant::now() < deadline && self.probe_nodes(clients, deadline).await? != Progress::Converged {
             let waited = began.elapsed();
             sleep(waited.mul_f64(PAUSE_SHARE).min(self.most.saturating_sub(waited))).await;
         }
         Ok(())
     }
 
-    async fn has_converged(&self, clients: &mut [Client], deadline: Instant) -> io::Result<bool> {
+    async fn probe_nodes(&self, clients: &mut [Client], deadline: Instant) -> io::Result<Progress> {
         let (mut places, mut states, mut is_lagging) = (BTreeSet::new(), BTreeSet::new(), false);
         for client in clients {
             let read_mode = client.placement.read_mode;
@@ -85,7 +95,7 @@ impl Propagation {
                 let response = client.invoke(&op, None).await?.response;
                 // A queue may never become empty.
                 if response.outcome != Outcome::Ok || previous.is_some() && Instant::now() >= deadline {
-                    return Ok(false);
+                    return Ok(Progress::Lagging);
                 }
                 previous = Some(response.value.unwrap_or_default());
             }
@@ -93,7 +103,11 @@ impl Propagation {
             states.extend(previous.as_ref().and_then(state));
             is_lagging |= client.load.generator().lagging_reads() > lagging_reads;
         }
-        Ok(!is_lagging && states.len() <= 1)
+        Ok(match (is_lagging, states.len()) {
+            (true, _) => Progress::Lagging,
+            (false, 2..) => Progress::Disagreeing,
+            (false, _) => Progress::Converged,
+        })
     }
 }
 
