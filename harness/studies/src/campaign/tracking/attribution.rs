@@ -255,7 +255,11 @@ fn keep_evidence(bug: &mut Bug, night: &str, seen: &Observation<'_>) {
     }
     if let Some(run) = &found.run {
         // A failed replay shows what the bug looks like in this build, which may differ after a partial fix.
-        if bug.example.is_none() || found.replayed.as_ref() == Some(&bug.id) {
+        let is_outdated = |example: &StoredRun| {
+            found.replayed.as_ref() == Some(&bug.id)
+                && (example.night != night || bug.state == State::Regressed)
+        };
+        if bug.example.as_ref().is_none_or(is_outdated) {
             set_example(bug, run);
             bug.summary.clone_from(&occurrence.summary);
             bug.notes.clone_from(&occurrence.known_bugs);
