@@ -183,7 +183,7 @@ fn package(own: &SystemSpec, path: &Path, name: &str) -> Vec<String> {
     for entry in entries.into_iter().flatten().flatten() {
         let inner = format!("{name}/{}", entry.file_name().to_string_lossy());
         // The type of an entry is that of a link itself, so a cycle of links ends here.
-        if entry.file_type().is_ok_and(|it| it.is_dir()) && !inner.contains('.') {
+        if entry.file_type().is_ok_and(|it| it.is_dir()) && entry.path().join("__init__.py").is_file() {
             modules.extend(package(own, path, &inner));
         } else if entry.path().extension().is_some_and(|it| it == "py") {
             modules.push(inner);
@@ -448,7 +448,7 @@ mod tests {
             ("node.py", "from store.wal import Log"),
             ("store/wal.py", ""),
             ("store/data.bin", ""),
-            ("store/disk/page.py", ""),
+            ("store/disk/__init__.py", ""),
         ] {
             fs::write(dir.path().join(name), text).unwrap();
         }
@@ -456,7 +456,7 @@ mod tests {
         let files = collect(&configure(TestOptions::from_command(&line).unwrap()).unwrap());
         assert_eq!(
             Vec::from_iter(files.iter().map(|it| &it.path)),
-            ["node.py", "store/disk/page.py", "store/wal.py"].map(Path::new)
+            ["node.py", "store/disk/__init__.py", "store/wal.py"].map(Path::new)
         );
     }
 
