@@ -140,7 +140,7 @@ impl Untested {
     pub(super) fn limit(&self) -> Option<Limit> {
         let is_optional = |kind: &&FaultKind| self.is_partial || !self.requested.contains(kind);
         let names = Vec::from_iter(self.kinds.iter().filter(is_optional).map(|kind| kind.name()));
-        let detail = format!("no complete run tested the faults {}", names.join(", "));
+        let detail = format!("the hunt did not test the faults {}", names.join(", "));
         (!names.is_empty()).then(|| Limit::of_run("untested-faults", detail, None))
     }
 
@@ -248,7 +248,7 @@ mod tests {
         assert_eq!(gaps_after(run("b", Power), true), "");
         assert_eq!(
             untested.limit().unwrap().detail,
-            "no complete run tested the faults pause"
+            "the hunt did not test the faults pause"
         );
     }
 
