@@ -42,8 +42,8 @@ mod exclusive {
             // A pass needs ten successful operations of each kind, and the default mix has few compare-and-sets.
             let mix = match *system {
                 "rabbitmq" => "",
-                // PostgreSQL's `SERIALIZABLE` has a race; see docs/systems/findings.md.
-                "patroni" => "--read-mode repeatable-read",
+                // Transactions can meet a race in PostgreSQL; see docs/systems/findings.md.
+                "patroni" => "--workload set",
                 _ => "--mix read=1,write=1,cas=1",
             };
             let options = "--schedule faults.toml --rate 100 --time-limit 6s --seed 1";
