@@ -18,7 +18,7 @@ use crate::failure::{Failure, Result};
 
 /// The copy, in the run's directory.
 const STORED: &str = "system-files.json";
-/// A file among the restored ones that names the system's original directory, if the original run started.
+/// Marks a directory of restored files. It names the system's original directory, or is empty if that run did not start.
 const ORIGIN: &str = ".restored-from";
 /// The size limit of one file, in bytes.
 const FILE_MAX: u64 = 64 * 1024;
@@ -149,7 +149,7 @@ pub(crate) fn start_error(test: &Test, exits: &[&EndedNode]) -> Option<String> {
         ));
     }
     let original = fs::read_to_string(test.spec()?.folder.join(ORIGIN)).ok()?;
-    let exit = exits.first()?;
+    let exit = exits.first().filter(|_| !original.is_empty())?;
     let line = exit.last_lines.last().map(|line| format!(" (`{}`)", line.trim()));
     Some(format!(
         "{} before the load{}, although the original run started; the stored files are probably incomplete, so put the \
@@ -171,7 +171,13 @@ fn missing(test: &Test, output: &[&String]) -> Option<PathBuf> {
         .iter()
         .filter(|line| ERRORS.iter().any(|it| line.to_lowercase().contains(it)));
     let errors = Vec::from_iter(errors.map(|line| line.replace("//", "/")));
+    // A script may need a file beside it that no command names.
+    let quoted = errors.iter().flat_map(|line| line.split([' ', ':', '\'', '"']));
+    let neighbors = quoted
+        .map(PathBuf::from)
+        .filter(|path| path.starts_with(&spec.folder) && spec.folder.join(ORIGIN).exists());
     named
+        .chain(neighbors)
         .chain(words.filter(|path| path.is_absolute()))
         .find(|path| !path.exists() && errors.iter().any(|line| line.contains(&*path.to_string_lossy())))
 }
@@ -264,14 +270,17 @@ pub fn restore(test: &mut Test, run: &RunFolder, parent: &Path) -> Result<()> {
             spec.folder.display()
         )));
     }
-    if run.read_results().is_ok_and(|it| it.load_end_ns.is_some()) {
-        let text = spec.folder.display().to_string();
-        usable.push(StoredFile {
-            path: ORIGIN.into(),
-            bytes: text.len() as u64,
-            text: Some(text),
-        });
-    }
+    let has_started = run.read_results().is_ok_and(|it| it.load_end_ns.is_some());
+    let origin = if has_started {
+        spec.folder.display().to_string()
+    } else {
+        String::new()
+    };
+    usable.push(StoredFile {
+        path: ORIGIN.into(),
+        bytes: origin.len() as u64,
+        text: Some(origin),
+    });
     let digest = Sha256::digest(serde_json::to_vec(&usable).expect("they were read from JSON"));
     let name = String::from_iter(digest[..6].iter().map(|byte| format!("{byte:02x}")));
     let directory = parent.join(format!("system-files-{name}"));
@@ -433,7 +442,12 @@ mod tests {
         }
         let files = serde_json::json!([{"path": "bin/node.sh", "bytes": 0, "text": ""}, {"path": "server", "bytes": 9}]);
         fs::write(run.path().join(STORED), files.to_string()).unwrap();
-        assert!(!directory().unwrap().join("server").exists());
+        let mut restored = test.clone();
+        restore(&mut restored, &run, run.path()).unwrap();
+        let server = restored.spec().unwrap().folder.join("server");
+        assert!(!server.exists());
+        let error = format!("sh: 1: {}: not found", server.display());
+        assert_eq!(missing(&restored, &[&error]), Some(server));
     }
 
     #[test]
