@@ -138,7 +138,7 @@ pub(crate) fn version_output(system: &dyn System, program: Option<&Path>) -> Opt
 }
 
 /// The version in that output, or else the one that the system file installs.
-fn reported_version(system: &dyn System, output: Option<&str>) -> Option<String> {
+pub(crate) fn reported_version(system: &dyn System, output: Option<&str>) -> Option<String> {
     let Some(output) = output else {
         let installed = system.spec()?.install.as_ref()?.version.clone();
         return Some(installed).filter(|version| !version.is_empty());

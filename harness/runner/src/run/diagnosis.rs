@@ -233,8 +233,9 @@ impl<'a> Stage<'a> {
             cluster[0].transcript = node.map(|node| node.last_lines).unwrap_or_default();
             return Ok(vec![("Cluster".to_owned(), cluster)]);
         }
-        let version = fetch::version(self.system, self.test.program())
-            .or_else(|| crate::build::version(&fetch::version_output(self.system, self.test.program())?));
+        let printed = fetch::version_output(self.system, self.test.program());
+        let version = fetch::reported_version(self.system, printed.as_deref())
+            .or_else(|| crate::build::version(printed.as_deref()?));
         cluster.push(finding(
             "version",
             Ok(version.unwrap_or_else(|| "not recorded; set `version-command`".to_owned())),
