@@ -108,6 +108,16 @@ mod tests {
 
     use super::*;
 
+    fn with_fault() -> RunResults {
+        RunResults {
+            faults: vec![FaultRecord {
+                proven: true,
+                ..FaultRecord::default()
+            }],
+            ..RunResults::default()
+        }
+    }
+
     #[test]
     fn a_pass_needs_enough_complete_runs_with_a_fault_and_with_service() {
         let is_enough = |proven, ok, is_complete, (runs, seconds)| {
@@ -139,13 +149,7 @@ mod tests {
 
     #[test]
     fn complete_runs_that_plan_no_fault_raise_only_the_required_time() {
-        let faulty = RunResults {
-            faults: vec![FaultRecord {
-                proven: true,
-                ..FaultRecord::default()
-            }],
-            ..RunResults::default()
-        };
+        let faulty = with_fault();
         for (seconds, is_complete, is_enough) in [(120, true, true), (120, false, false), (200, true, false)]
         {
             let mut effort = Effort::default();
@@ -162,13 +166,7 @@ mod tests {
 
     #[test]
     fn the_default_run_counts_once_for_each_period() {
-        let results = RunResults {
-            faults: vec![FaultRecord {
-                proven: true,
-                ..FaultRecord::default()
-            }],
-            ..RunResults::default()
-        };
+        let results = with_fault();
         for (strategy, is_enough) in [(DEFAULT_RUN, true), ("steps", false)] {
             let mut effort = Effort::default();
             effort.add(strategy, Duration::from_secs(95), &results, true);
