@@ -10,7 +10,10 @@ use std::process::Command;
 use clap::CommandFactory as _;
 use serde_json::Value;
 use splitbrain::cli::Cli;
+use splitbrain_nemesis::node::Node;
 use splitbrain_reports::store;
+use splitbrain_runner::config::schedule_file;
+use splitbrain_workloads::units::Span;
 
 use crate::support::{Workspace, assert_contains, repository};
 
@@ -104,6 +107,10 @@ fn released_flags_exist_and_stored_files_open() {
     for release in releases() {
         assert_flags_exist(&release.read("flags.txt"));
         assert_store_opens(&release);
+        let schedule = release.path(&(only(&release, "store/clean") + "/schedule.toml"));
+        let schedule = schedule_file::read(&schedule, (3, 1), Span::seconds(4), 1).unwrap();
+        let faults = Vec::from_iter(schedule.events.iter().map(|it| (it.nodes.clone(), it.seed)));
+        assert_eq!(faults, [(vec![Node(3)], 15_050_028_188_156_646_032)]);
         for (name, code) in [
             ("workload-set", 0),
             ("workload-lock", 0),
@@ -150,10 +157,9 @@ mod e2e {
     fn a_run_of_released_input_files_writes_every_released_field() {
         for release in releases() {
             let old = only(&release, "store/clean");
-            release.expect(
-                &format!("run --config options.toml --schedule {old}/schedule.toml --sights"),
-                0,
-            );
+            // `failover_ms` needs a failover. The stored schedule names a node that may not lead in this run.
+            release.hold_until_failover();
+            release.expect("run --config options.toml --schedule faults.toml --sights", 0);
             for file in ["results.json", "test.json", "sights.json"] {
                 let [before, after] = [&old, "store/latest"].map(|run| {
                     let mut fields = BTreeSet::new();

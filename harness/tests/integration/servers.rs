@@ -10,7 +10,7 @@ fn passes(options: &str, faults: &[&str], seconds: u32) {
         "--schedule faults.toml"
     };
     let line = format!("run {options} {nemesis} --time-limit {seconds}s --seed 5 --rate 200");
-    let workspace = Workspace::with_faults(faults);
+    let workspace = Workspace::with_failover(faults);
     let output = workspace.expect(&line, 0);
     let results = workspace.results();
     assert!(results.ops.ok > 50 && results.ops.ok_writes > 10, "{output}");

@@ -538,7 +538,7 @@ mod exclusive {
     #[test]
     #[ignore = "needs etcd; run make test-systems"]
     fn the_etcd_compose_file_passes() {
-        let workspace = Workspace::with_faults(&["kill primaries 1s 4s"]);
+        let workspace = Workspace::with_failover(&["kill primaries 1s 4s"]);
         build(
             &workspace,
             "etcd-example",
@@ -555,7 +555,7 @@ mod exclusive {
     #[test]
     #[ignore = "needs conda-forge; run make test-systems"]
     fn valkey_with_sentinel_loses_writes() {
-        let workspace = Workspace::with_faults(&["partition isolated-leader 1s 7s"]);
+        let workspace = Workspace::with_failover(&["partition isolated-leader 1s 7s"]);
         // A test command finds the packages of its system file in `PATH`.
         let builder = r#"
             name = "builder"

@@ -82,7 +82,7 @@ fn a_stale_read_names_the_node_that_answered_its_role_its_term_and_the_fault() {
 #[test]
 fn an_acknowledged_write_that_disappears_is_reported_as_lost() {
     // Without a restart, the old leader may keep the values that it applied, and they are then not lost everywhere.
-    let workspace = Workspace::with_faults(&["partition isolated-leader 1s 4s", "kill all 5s 5200ms"]);
+    let workspace = Workspace::with_failover(&["partition isolated-leader 1s 4s", "kill all 5s 5200ms"]);
     let options = "--mutant answer-before-commit --read-mode log --key-distribution uniform --keys 5000";
     let (results, output) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 6s"), 1);
     assert!(

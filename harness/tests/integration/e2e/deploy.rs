@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::support::{Workspace, assert_contains, repository, said, schedule};
+use crate::support::{Workspace, assert_contains, repository, said};
 
 /// Runs a shell script in the workspace, with `$REPOSITORY` and `$BINARY` set. It must succeed.
 pub(super) fn shell(workspace: &Workspace, script: &str) -> String {
@@ -42,9 +42,8 @@ fn packages_contain_the_binary_and_its_documentation() {
 #[test]
 #[ignore = "needs python3 and PyPI; run make test-systems"]
 fn the_installed_wheel_runs_partitions_from_pytest() {
-    let workspace = Workspace::new();
+    let workspace = Workspace::with_failover(&["partition isolated-leader 1 4"]);
     workspace.write("wrapper", "#!/bin/sh\nexec \"$BINARY\" \"$@\"\n");
-    workspace.write("faults.toml", &schedule(&["partition isolated-leader 1 4"]));
     let tests = r#"
 import splitbrain
 

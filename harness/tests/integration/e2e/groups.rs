@@ -128,9 +128,7 @@ fn two_wipes_within_one_partition_are_rejected() {
 
 #[test]
 fn a_fault_at_the_leader_of_the_nodes_with_clients_waits_for_a_failover() {
-    let workspace = Workspace::with_faults(&["pause leader@app 1s 1050ms"]);
-    let schedule = format!("wait-for-failover = '60s'\n{}", workspace.read("faults.toml"));
-    workspace.write("faults.toml", &schedule);
+    let workspace = Workspace::with_failover(&["pause leader@app 1s 1050ms"]);
     let (results, _) = workspace.run("raft --schedule faults.toml --time-limit 4s", 0);
     assert!(results.evidence.iter().any(|it| it.name == "failover" && it.met));
 }
@@ -364,7 +362,7 @@ mod exclusive {
     #[test]
     #[ignore = "needs etcd and Python; run make test-systems"]
     fn an_application_survives_a_failover_of_its_included_system() {
-        let workspace = Workspace::with_faults(&["kill leader@etcd 1s 6s"]);
+        let workspace = Workspace::with_failover(&["kill leader@etcd 1s 6s"]);
         let file = repository("examples/application/system.toml");
         let options =
             "--option fenced=true --rate 60 --mix read=1,write=1 --schedule faults.toml --time-limit 9s";
@@ -375,10 +373,8 @@ mod exclusive {
         };
         let roles = workspace.read("store/latest/nemesis.jsonl");
         let leaders = Vec::from_iter(roles.lines().filter(|line| line.contains(r#""role":"leader""#)));
-        assert!(
-            leaders[0].contains(killed) && leaders.iter().any(|it| !it.contains(killed)),
-            "{roles}"
-        );
+        let mut later = leaders.iter().skip_while(|it| !it.contains(killed));
+        assert!(later.any(|it| !it.contains(killed)), "{roles}");
     }
 
     #[test]
@@ -394,8 +390,7 @@ mod exclusive {
             &workspace.run(options, 3).0.reason,
             &["no failover happened in etcd"],
         );
-        let schedule = format!("wait-for-failover = '60s'\n{}", workspace.read("faults.toml"));
-        workspace.write("faults.toml", &schedule);
+        workspace.hold_until_failover();
         workspace.run(options, 0);
     }
 

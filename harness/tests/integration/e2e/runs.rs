@@ -7,7 +7,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
 
-use crate::support::{self, Workspace, assert_contains, finish, schedule, signal, wait_until};
+use crate::support::{self, Workspace, assert_contains, finish, signal, wait_until};
 
 /// Starts a run and waits until it is under load.
 fn start(workspace: &Workspace, options: &str) -> Child {
@@ -182,15 +182,19 @@ fn concurrent_runs_are_isolated() {
 
 #[test]
 fn a_schedule_runs_as_written_and_replays_as_recorded() {
-    let workspace = Workspace::new();
-    let faults = schedule(&[
+    let workspace = Workspace::with_failover(&[
         "kill named 1s 2s n2",
         "partition isolated-leader 2500ms 4s",
         "pause one 4500ms 6s",
     ]);
-    workspace.write("faults.toml", &(faults + "when = 'before-commit'"));
+    workspace.write(
+        "faults.toml",
+        &(workspace.read("faults.toml") + "when = 'before-commit'"),
+    );
     let run = |file: &str| -> Vec<(String, Vec<String>)> {
-        let (results, output) = workspace.run(&format!("--schedule {file} --time-limit 8s"), 0);
+        // With latency, the leader nearly always has an uncommitted entry.
+        let (results, output) =
+            workspace.run(&format!("--schedule {file} --latency 20ms --time-limit 8s"), 0);
         let evidence = results.faults.iter().flat_map(|fault| &fault.evidence);
         let triggered = evidence.filter(|evidence| evidence.starts_with("injected when n"));
         assert_eq!(triggered.count(), 1, "{output}");
@@ -216,7 +220,7 @@ const STOPPED: &str = "--stop-on-violation stopped the load";
 
 #[test]
 fn stop_on_violation_ends_a_failing_run_early() {
-    let workspace = Workspace::with_faults(&["partition isolated-leader 1s 4s"]);
+    let workspace = Workspace::with_failover(&["partition isolated-leader 1s 4s"]);
     let options = "--mutant answer-before-commit --read-mode log --keys 5 --schedule faults.toml";
     let (results, output) = workspace.run(&format!("{options} --stop-on-violation --time-limit 60s"), 1);
     assert!(

@@ -140,7 +140,20 @@ impl Workspace {
         workspace
     }
 
-    /// The same with one fault, which continues after its stop time until the other nodes have acknowledged updates. If it
+    /// The same, but the first fault that removes the leader is held until a failover.
+    pub fn with_failover(faults: &[&str]) -> Self {
+        let workspace = Self::with_faults(faults);
+        workspace.hold_until_failover();
+        workspace
+    }
+
+    /// Adds that hold to the schedule in `faults.toml`.
+    pub fn hold_until_failover(&self) {
+        let held = format!("wait-for-failover = '60s'\n{}", self.read("faults.toml"));
+        self.write("faults.toml", &held);
+    }
+
+    /// A workspace with one fault, which continues after its stop time until the other nodes have acknowledged updates. If it
     /// affects the leader, a failover therefore completes during the fault.
     pub fn with_fault_until_others_serve(fault: &str) -> Self {
         let workspace = Self::new();
