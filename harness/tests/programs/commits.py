@@ -58,6 +58,14 @@ class Handler(socketserver.StreamRequestHandler):
             self.wfile.write(json.dumps({"src": "n1", "dest": message["src"], "body": body}).encode() + b"\n")
 
 
+class Server(socketserver.ThreadingTCPServer):
+    allow_reuse_address = True
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        # A traceback is written in parts, which must not become part of an alarm's line.
+        with LOCK:
+            super().handle_error(request, client_address)
+
+
 host, port = sys.argv[1].split(":")
-socketserver.ThreadingTCPServer.allow_reuse_address = True
-socketserver.ThreadingTCPServer((host, int(port)), Handler).serve_forever()
+Server((host, int(port)), Handler).serve_forever()

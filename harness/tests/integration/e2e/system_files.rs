@@ -95,8 +95,10 @@ fn a_node_that_exits_at_startup_is_reported_with_its_output() {
 #[ignore = "needs Python; run make test-systems"]
 fn a_run_in_which_a_node_exits_is_checked_up_to_that_point() {
     let workspace = example("primary-copy");
+    // The server's other threads must not write to the log after the last message.
     let exit = "import os, sys, threading\n\
-                def end():\n    print('out of ids', file=sys.stderr, flush=True)\n    os._exit(7)\n\
+                sys.stderr = open(os.devnull, 'w')\n\
+                def end():\n    os.write(2, b'out of ids\\n')\n    os._exit(7)\n\
                 if sys.argv[1] == 'n2': threading.Timer(5, end).start()\n";
     workspace.write("node.py", &(exit.to_owned() + &workspace.read("node.py")));
     let (results, output) = workspace.run("system.toml --time-limit 7s", 4);
