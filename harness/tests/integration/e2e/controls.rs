@@ -7,7 +7,8 @@ mod exclusive {
     /// The starter to write, if any, and the system with its options. One node is enough to test a driver.
     const DRIVERS: [(&str, &str); 12] = [
         ("", "rabbitmq --nodes 1 --workload queue"),
-        ("", "minio --workload register"),
+        // A set overwrites no object, which MinIO could lose on a healthy cluster.
+        ("minio", "system.toml --workload set"),
         ("", "mongodb --nodes 1 --workload register"),
         (
             "",
@@ -52,7 +53,11 @@ http.server.ThreadingHTTPServer(('', 9000), Handler).serve_forever()
             if !starter.is_empty() {
                 workspace.expect(&format!("init {starter}"), 0);
                 workspace.write("server.py", SERVER);
-                let file = with_exclusive_commits(&workspace.read("system.toml"));
+                let mut file = with_exclusive_commits(&workspace.read("system.toml"));
+                if *starter == "minio" {
+                    // The lost elements of its set are reported only after this time.
+                    file.insert_str(0, "recovery-time = '30s'\n");
+                }
                 workspace.write(
                     "system.toml",
                     &file.replace("\"my-server\"", "'python3', '{{ dir }}/server.py'"),
