@@ -104,7 +104,12 @@ impl<'a> Models<'a> {
         match self.linearizable() {
             Ok(true) => Verdict::Valid,
             Err(reason) if verdict.is_invalid() => Verdict::Unknown(reason.clone()),
-            _ if !verdict.is_invalid() && Consistency::Regular.implies(model) && self.has_regular_order() => {
+            // After a search has reached a limit, a second one with more concurrent reads would only double the time.
+            Ok(false)
+                if !verdict.is_invalid()
+                    && Consistency::Regular.implies(model)
+                    && self.has_regular_order() =>
+            {
                 Verdict::Valid
             }
             Ok(false) | Err(_) => verdict,
