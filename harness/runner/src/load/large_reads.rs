@@ -19,6 +19,8 @@ use super::{Client, Load};
 const ELEMENTS_PER_TIMEOUT: u64 = 1_000;
 /// From this size on, the final reads take turns, and get more time in proportion.
 const ELEMENTS_IN_TURNS: u64 = 20_000;
+/// A single timeout can exceed the limit for stalls, but one lost response must not end a client's final reads.
+const FAILURES_MIN: u32 = 2;
 
 impl Load {
     /// How many operation timeouts a read may take now.
@@ -48,8 +50,8 @@ impl LargeReads {
 
     /// Performs the reads of one client. Returns its node, and whether a read succeeded there.
     pub(super) async fn run(&self, mut client: Client) -> io::Result<(usize, bool)> {
-        let (mut served_at, mut stalled) = (None, Duration::ZERO);
-        while stalled < self.limits.stall {
+        let (mut served_at, mut stalled, mut failures) = (None, Duration::ZERO, 0);
+        while stalled < self.limits.stall || failures < FAILURES_MIN {
             let turn = match &self.turn {
                 None => None,
                 Some(turn) => Some(turn.lock().await),
@@ -62,10 +64,10 @@ impl LargeReads {
             let outcome = client.invoke(&op, None).await?.response.outcome;
             drop(turn);
             if outcome == Outcome::Ok {
-                (served_at, stalled) = (served_at.or(Some(node)), Duration::ZERO);
+                (served_at, stalled, failures) = (served_at.or(Some(node)), Duration::ZERO, 0);
             } else {
                 time::sleep(PAUSE).await;
-                stalled += started.elapsed();
+                (stalled, failures) = (stalled + started.elapsed(), failures + 1);
             }
         }
         Ok((served_at.unwrap_or(client.node()), served_at.is_some()))
@@ -92,8 +94,15 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_millis(500);
 
-    /// A read takes this many timeouts, multiplied by the number of reads in progress.
-    struct Slow(u32, AtomicU32);
+    #[derive(Default)]
+    struct Slow {
+        /// A read takes this many timeouts, multiplied by the number of reads in progress.
+        timeouts: u32,
+        /// How many of the first reads get no response.
+        lost: u32,
+        begun: AtomicU32,
+        active: AtomicU32,
+    }
 
     #[async_trait]
     impl Driver for &'static Slow {
@@ -113,9 +122,11 @@ mod tests {
     #[async_trait]
     impl Connection for &'static Slow {
         async fn call(&mut self, call: &Call<'_>) -> Completion {
-            self.1.fetch_add(1, Ordering::SeqCst);
+            let is_lost = self.begun.fetch_add(1, Ordering::SeqCst) < self.lost;
+            self.active.fetch_add(1, Ordering::SeqCst);
             tokio::task::yield_now().await;
-            if TIMEOUT * self.0 * self.1.fetch_sub(1, Ordering::SeqCst) > call.timeout {
+            if TIMEOUT * self.timeouts * self.active.fetch_sub(1, Ordering::SeqCst) > call.timeout || is_lost
+            {
                 return call.error(ErrorCode::TIMEOUT, "timed out");
             }
             let fields = [("type".into(), json!("read_ok")), ("value".into(), json!([]))];
@@ -128,7 +139,7 @@ mod tests {
     }
 
     /// The problems and the number of ok reads, if a read of 30,000 elements takes this many timeouts.
-    async fn read(timeouts: u32) -> (Vec<String>, u64) {
+    async fn read(timeouts: u32, lost: u32) -> (Vec<String>, u64) {
         let line = "splitbrain run --workload set --nodes 1 --read-mode log --concurrency 4";
         let test = crate::config::configure(TestOptions::from_command(line).unwrap()).unwrap();
         let (file, mut generator) = (tempfile::NamedTempFile::new().unwrap(), test.generator().unwrap());
@@ -140,7 +151,11 @@ mod tests {
             reader_interval: Duration::ZERO,
         };
         let load = Arc::new(Load::new(generator, recorder.pen(), pace, test.all_nodes(), 1, 4));
-        let server: &Slow = Box::leak(Box::new(Slow(timeouts, AtomicU32::new(0))));
+        let server: &Slow = Box::leak(Box::new(Slow {
+            timeouts,
+            lost,
+            ..Slow::default()
+        }));
         let client = |(thread, place)| {
             let session = NodeSession::new(SessionSetup {
                 client: format!("c{thread}"),
@@ -171,12 +186,17 @@ mod tests {
 
     #[tokio::test]
     async fn a_large_set_is_read_in_turns_until_there_are_enough_reads() {
-        assert_eq!(read(31).await, (Vec::new(), 10));
+        assert_eq!(read(31, 0).await, (Vec::new(), 10));
+    }
+
+    #[tokio::test]
+    async fn each_client_may_lose_one_response() {
+        assert_eq!(read(1, 4).await, (Vec::new(), 10));
     }
 
     #[tokio::test]
     async fn a_node_that_is_slower_than_the_size_explains_is_reported() {
         let problem = "n1 did not complete the final reads".to_owned();
-        assert_eq!(read(32).await, (vec![problem], 0));
+        assert_eq!(read(32, 0).await, (vec![problem], 0));
     }
 }
