@@ -86,13 +86,12 @@ impl Observer for Observed<'_> {
             return Serving::Untested;
         }
         // The workload may not repeat a request that failed.
-        let recent_ns = self
-            .now_ns()
-            .saturating_sub((REPEAT_TIME + 2 * load.read_timeouts() * test.op_timeout.0).as_nanos() as u64);
-        let state = |it: &Pending| match it.failures > 0 && it.last_failure.invoked_ns >= recent_ns {
-            true => Serving::Refused,
-            false => Serving::Untested,
-        };
+        let (now_ns, timeout) = (self.now_ns(), test.op_timeout.0);
+        let state =
+            |it: &Pending| match it.failures > 0 && it.last_failure.is_recent(now_ns, REPEAT_TIME, timeout) {
+                true => Serving::Refused,
+                false => Serving::Untested,
+            };
         let (_, pending) = load.unserved(cluster, view, cutoff_ns);
         let states = pending.iter().filter(|it| !it.has_moved).map(state);
         states.max().unwrap_or(Serving::All)

@@ -186,6 +186,7 @@ impl Client {
             operation,
             key: op.as_register().map(|request| request.key.0),
             invoked_ns,
+            duration: Duration::from_nanos(load.pen.clock().now_ns().saturating_sub(invoked_ns)),
             is_leader: load.view.get().and_then(|view| view.is_leader(node)),
             receiver: self.session.receiver(node),
             error: cause.map(|cause| (completion.text.as_str(), cause)),

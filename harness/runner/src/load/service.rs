@@ -52,6 +52,7 @@ pub(crate) struct Attempt<'a> {
     /// The key, if it is a register.
     pub(crate) key: Option<u64>,
     pub(crate) invoked_ns: u64,
+    pub(crate) duration: Duration,
     /// Whether the node was a leader, if that is known.
     pub(crate) is_leader: Option<bool>,
     /// The error, unless the node executed the request.
@@ -107,9 +108,18 @@ pub(crate) struct NeverServed {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Failure {
     pub(crate) invoked_ns: u64,
+    pub(crate) duration: Duration,
     pub(crate) receiver: Option<usize>,
     pub(crate) error: String,
     pub(crate) cause: Cause,
+}
+
+impl Failure {
+    /// Whether its repetition after a `pause` could still be in progress. Only a read of a large set outlasts the `timeout`.
+    pub(crate) fn is_recent(&self, now_ns: u64, pause: Duration, timeout: Duration) -> bool {
+        let age = Duration::from_nanos(now_ns.saturating_sub(self.invoked_ns));
+        age <= pause + 2 * timeout.max(self.duration)
+    }
 }
 
 /// One operation at one node.
@@ -183,6 +193,7 @@ impl Entry {
             .inspect(|role| self.refusals[usize::from(*role)] += 1);
         self.last_failure = Failure {
             invoked_ns,
+            duration: attempt.duration,
             receiver: attempt.receiver,
             error: truncated(error, Length::Chars(ERROR_CHARS_MAX), "…"),
             cause,

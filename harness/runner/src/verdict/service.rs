@@ -320,6 +320,7 @@ mod tests {
             interval_ns: 0,
             last_failure: Failure {
                 invoked_ns: 31_000_000_000,
+                duration: Duration::ZERO,
                 receiver: Some(1),
                 error: "frozen".to_owned(),
                 cause: Cause::Rejection,

@@ -17,6 +17,7 @@ fn send(service: &Service, seconds: std::ops::Range<u64>, nodes: [(Option<bool>,
                 },
                 key: None,
                 invoked_ns: second * SECOND,
+                duration: Duration::ZERO,
                 is_leader,
                 error: (!serves).then_some(("refused", Cause::Rejection)),
                 receiver: Some(node),
@@ -198,6 +199,7 @@ fn a_hidden_role_may_move_without_a_fault_and_with_its_rare_operations() {
             operation,
             key: None,
             invoked_ns: second * SECOND,
+            duration: Duration::ZERO,
             is_leader: None,
             error,
         });
@@ -253,6 +255,7 @@ fn an_error_that_the_serving_nodes_also_return_may_be_a_result() {
             operation,
             key: None,
             invoked_ns: 2 * SECOND,
+            duration: Duration::ZERO,
             is_leader: None,
             error: None,
         });
@@ -337,6 +340,7 @@ fn lost_keys(before: [[bool; 2]; 2], after: [[bool; 2]; 2]) -> Vec<(usize, Optio
                 operation: WRITE,
                 key: Some(key as u64),
                 invoked_ns: second * SECOND,
+                duration: Duration::ZERO,
                 is_leader: None,
                 error: (!serves).then_some(("read-only", Cause::Rejection)),
             });
@@ -383,4 +387,16 @@ fn a_node_that_never_serves_is_a_standby_unless_its_peers_serve_in_that_role() {
         (vec![false], true)
     );
     assert_eq!(observe([(None, true); 3]), (vec![], false));
+}
+
+#[test]
+fn a_failure_stays_recent_for_as_long_as_its_repetition_may_take() {
+    let is_recent_after_a_minute = |seconds| {
+        let failure = Failure {
+            duration: Duration::from_secs(seconds),
+            ..Failure::default()
+        };
+        failure.is_recent(60 * SECOND, Duration::from_secs(5), Duration::from_secs(1))
+    };
+    assert!(is_recent_after_a_minute(30) && !is_recent_after_a_minute(0));
 }
