@@ -239,7 +239,8 @@ pub struct TestOptions {
     #[arg(long, value_name = "N", env = "SPLITBRAIN_FLOOD_RATE", hide_env = true, help_heading = "Load",
         value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub flood_rate: Option<u32>,
-    /// Request timeout; an operation that times out has an unknown outcome [default: 500ms]
+    /// Request timeout; an operation that times out has an unknown outcome. Reads of a large set get a multiple of it
+    /// [default: 500ms]
     #[arg(
         long,
         value_name = "TIME",

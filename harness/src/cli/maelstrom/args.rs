@@ -102,7 +102,7 @@ pub(in crate::cli) struct TestArgs {
     /// Show each message when it is received
     #[arg(long)]
     pub(super) log_net_recv: bool,
-    /// Request timeout [default: 5s, or ten times the latency]
+    /// Request timeout. Reads of a large set get a multiple of it [default: 5s, or ten times the latency]
     #[arg(
         long,
         value_name = "TIME",

@@ -108,7 +108,8 @@ pub struct ComparisonOptions {
     /// hot-and-cold if the keys are specified, or else a few contended keys and many that are written once]
     #[arg(long, value_name = "NAME", help_heading = "Load")]
     pub key_distribution: Option<KeyDistribution>,
-    /// Request timeout; an operation that times out has an unknown outcome [default: 500ms]
+    /// Request timeout; an operation that times out has an unknown outcome. Reads of a large set get a multiple of it
+    /// [default: 500ms]
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, help_heading = "Load")]
     pub op_timeout: Option<Span>,
 
