@@ -2,7 +2,7 @@
 //!
 //! | Requests | Expose |
 //! |---|---|
-//! | Writes to keys that are then left alone | Lost writes, which nothing overwrites |
+//! | Writes to keys that are then left alone | Lost or damaged values, which nothing overwrites |
 //! | Updates and reads of a few contended keys | Races, and reordered updates |
 //! | A read of an overdue update, and a write once it is visible | Updates that a retry applies a second time |
 //! | A write to the key of a compare-and-set that has no outcome | An update that commits long after its comparison |
@@ -47,6 +47,7 @@ pub fn default_load(weights: Weights, seed: u64) -> Box<dyn OpGenerator> {
         weights,
         random: Random::new(seed, "workload"),
         keys: vec![Known::default(); CONTENDED],
+        reusable: (0..CONTENDED as u64).map(Key).collect(),
         contended: std::array::from_fn(|index| (Key(index as u64), 0)),
         recent: VecDeque::with_capacity(RECENT),
         uncontended: None,
@@ -62,6 +63,8 @@ struct DefaultLoad {
     random: Random,
     /// Every key that has been used, by its number.
     keys: Vec<Known>,
+    /// Those that may be updated again later. The others keep the evidence of a loss, however long the run lasts.
+    reusable: Vec<Key>,
     /// The contended keys, each with the number of its updates.
     contended: [(Key, u64); CONTENDED],
     /// The keys of the recent acknowledged updates, the latest first.
@@ -125,9 +128,10 @@ impl DefaultLoad {
         } else if self.random.below(2) == 0 {
             self.contend()
         } else if self.allows_new_key() {
-            self.new_key()
+            let is_reusable = self.random.below(2) == 0;
+            self.new_key(is_reusable)
         } else {
-            self.any_key()
+            self.random.choose(&self.reusable)
         };
         self.update(key, None)
     }
@@ -145,7 +149,7 @@ impl DefaultLoad {
     /// An update that will probably succeed, and waits for no other. Only a comparison shows that an update was applied
     /// late, but a retry may compare again, so a write is more likely to be applied twice.
     fn sensitive_update(&mut self, interruption: Interruption) -> Request {
-        let key = self.any_key();
+        let key = self.random.choose(&self.reusable);
         let may_write = self.weights.write > 0 && interruption == Interruption::LostResponse;
         let is_write = self.weights.cas == 0 || may_write && self.random.below(3) > 0;
         self.update(key, self.keys[key.0 as usize].value.filter(|_| !is_write))
@@ -243,15 +247,17 @@ impl DefaultLoad {
         let index = self.random.below(CONTENDED as u64) as usize;
         let updates_max = UPDATES_PER_KEY * (self.keys.len() as u64).div_ceil(KEYS_AT_FULL_RATE);
         if self.contended[index].1 >= updates_max {
-            self.contended[index] = (self.new_key(), 0);
+            self.contended[index] = (self.new_key(true), 0);
         }
         self.contended[index].1 += 1;
         self.contended[index].0
     }
 
-    fn new_key(&mut self) -> Key {
+    fn new_key(&mut self, is_reusable: bool) -> Key {
+        let key = Key(self.keys.len() as u64);
         self.keys.push(Known::default());
-        Key(self.keys.len() as u64 - 1)
+        self.reusable.extend(is_reusable.then_some(key));
+        key
     }
 
     fn any_key(&mut self) -> Key {
@@ -370,6 +376,18 @@ mod tests {
         }
         assert!(updates.values().filter(|count| **count == 1).count() > 50);
         assert!(updates.values().filter(|count| **count > 5).count() > 10);
+    }
+
+    /// A damaged value may only cause errors, which end when it is overwritten.
+    #[test]
+    fn a_long_run_never_overwrites_some_of_its_first_keys() {
+        let (history, _) = drive(1, 100_000);
+        let keys = |part: &[Completion]| {
+            let updates = part.iter().filter(|it| written(it).is_some());
+            BTreeSet::from_iter(updates.map(|it| it.request.key))
+        };
+        let (early, late) = (keys(&history[..1_000]), keys(&history[1_000..]));
+        assert!(4 * early.difference(&late).count() > early.len());
     }
 
     /// A second application of an update is a violation only if the first one was observed.

@@ -1,5 +1,6 @@
 //! The store with a journal and a defect. Defects begin after a number of requests, so that they do not depend on the host's speed.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -34,6 +35,8 @@ pub(crate) struct Server {
     next_replica: Store,
     /// What `loses-data` keeps.
     survivors: Store,
+    /// The keys that were not written since the restart. `damages-values` cannot read them.
+    recovered_keys: BTreeSet<u64>,
     journal: File,
     requests: u64,
     updates: u64,
@@ -65,9 +68,11 @@ impl Server {
             defect = File::create_new(data.join("marker")).map_or("correct", |_| "becomes-read-only");
         }
         let journal = File::options().create(true).append(true).open(&path)?;
-        let mut store = Store::default();
+        let (mut store, mut recovered_keys) = (Store::default(), BTreeSet::new());
         for line in fs::read_to_string(&path)?.lines() {
-            store.replay(&serde_json::from_str(line)?);
+            let update: Value = serde_json::from_str(line)?;
+            store.replay(&update);
+            recovered_keys.extend(update["key"].as_u64());
         }
         Ok(Self {
             defect: defect.to_owned(),
@@ -78,6 +83,7 @@ impl Server {
             next_replica: store.clone(),
             store,
             survivors: Store::default(),
+            recovered_keys,
             journal,
             requests: 0,
             updates: 0,
@@ -104,14 +110,19 @@ impl Server {
             eprintln!("panic: the batch is empty");
             std::process::exit(2);
         }
+        let key = request["key"].as_u64();
+        if let (Some(key), true) = (key, request["type"] == "write") {
+            self.recovered_keys.remove(&key);
+        }
         let mut response = match (self.defect.as_str(), is_update(request)) {
             ("never-serves-again", _) | ("becomes-read-only", true) if self.has_restarted => {
                 json!({"type": "error", "code": 11, "text": "the store is frozen"})
             }
-            ("freezes-odd-keys", true)
-                if self.has_restarted && request["key"].as_u64().is_some_and(|key| key % 2 == 1) =>
-            {
+            ("freezes-odd-keys", true) if self.has_restarted && key.is_some_and(|key| key % 2 == 1) => {
                 json!({"type": "error", "code": 11, "text": "the shard is frozen"})
+            }
+            ("damages-values", false) if key.is_some_and(|key| self.recovered_keys.contains(&key)) => {
+                json!({"type": "error", "code": 11, "text": "the value has a wrong checksum"})
             }
             ("publishes-late", is_update)
                 if (!is_update || request["type"] == "dequeue")

@@ -69,6 +69,14 @@ fn the_default_load_shows_that_half_of_the_keys_are_read_only() {
     assert_lost(&results, "the shard is frozen");
 }
 
+#[test]
+#[ignore = "slow; run make test-exhaustive"]
+fn values_that_cannot_be_read_after_a_restart_are_lost_service() {
+    let options = "--schedule kill.toml --time-limit 8s";
+    let results = run("damages-values", REGISTERS, "4s", options);
+    assert_lost(&results, "the value has a wrong checksum");
+}
+
 fn assert_waits_for_convergence(workload: &str) {
     for (recovery_time, expected) in [("60s", None), ("10s", Some(FindingKind::Violation))] {
         let results = run(
