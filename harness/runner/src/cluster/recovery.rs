@@ -82,7 +82,7 @@ impl Limits {
             timeout,
             total,
             recovery_time: Some(never),
-            may_be_late: !scale.is_base,
+            may_be_late: !scale.is_base || scale.recovery_time.is_some(),
         }
     }
 
@@ -258,6 +258,7 @@ mod tests {
     #[test]
     fn the_wait_follows_the_system() {
         assert_eq!(limits(""), (10, 30, true, false));
+        assert_eq!(limits("--recovery-time 60s"), (10, 60, true, true));
         assert_eq!(limits("--system etcd"), (30, 120, true, true));
         assert_eq!(
             limits("--system etcd --failover-time 40s"),

@@ -294,6 +294,16 @@ pub struct TestOptions {
         help_heading = "Faults"
     )]
     pub failover_time: Option<Span>,
+    /// How long a healed cluster may take to serve again and converge [default: from the system file, or usually 120s]
+    #[arg(
+        long,
+        value_name = "TIME",
+        env = "SPLITBRAIN_RECOVERY_TIME",
+        hide_env = true,
+        allow_hyphen_values = true,
+        help_heading = "Faults"
+    )]
+    pub recovery_time: Option<Span>,
 
     /// Choose each next fault by these weights, such as partition=3,kill=1 [default: each type has its own
     /// schedule]
@@ -564,6 +574,7 @@ impl TestOptions {
             fault_time: self.fault_time.or(lower.fault_time),
             fault_gap: self.fault_gap.or(lower.fault_gap),
             failover_time: self.failover_time.or(lower.failover_time),
+            recovery_time: self.recovery_time.or(lower.recovery_time),
             fault_weights: self.fault_weights.or(lower.fault_weights),
             fault_overlap: self.fault_overlap.or(lower.fault_overlap),
             timing: self.timing.or(lower.timing),

@@ -179,6 +179,9 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
     if let Some(time) = test.failover_time {
         add("failover-time", time.to_string());
     }
+    if let Some(time) = test.recovery_time {
+        add("recovery-time", time.to_string());
+    }
     if !test.has_derived_time_limit {
         add("time-limit", test.time_limit.to_string());
     }
@@ -269,6 +272,7 @@ mod tests {
             "splitbrain run --stop-on-violation --writes-avoid-faults --nodes 3 --seed 4",
             "splitbrain run --system zab --read-mode local --consistency ordered-sequential-per-connection",
             "splitbrain run --control rollback",
+            "splitbrain run --system etcd --recovery-time 20s",
             "splitbrain run --keys 1000",
             "splitbrain run --nemesis kill,partition --seed 1",
             "splitbrain run --nemesis kill,partition --time-limit 5m --seed 1",

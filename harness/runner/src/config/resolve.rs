@@ -115,6 +115,7 @@ impl Request<'_> {
             )?,
             time_limit: positive("time limit", options.time_limit.unwrap_or(time_limit))?,
             failover_time: optional("failover time", options.failover_time)?,
+            recovery_time: optional("recovery time", options.recovery_time)?,
             check_time_limit: positive(
                 "check time limit",
                 options.check_time_limit.unwrap_or(CHECK_TIME_LIMIT_DEFAULT),

@@ -124,6 +124,9 @@ pub struct Test {
     /// The value of `--failover-time`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover_time: Option<Span>,
+    /// The value of `--recovery-time`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) recovery_time: Option<Span>,
     /// The failover time that the run measured, if it was too long for the schedule with which the run began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured_failover_time: Option<Span>,

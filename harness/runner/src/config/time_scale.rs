@@ -47,7 +47,7 @@ pub struct TimeScale {
     /// Whether it is a bundled system with default options, for which the base timing is made.
     pub is_base: bool,
     start_timeout: Option<Duration>,
-    /// How long a healed cluster may refuse its clients, if its file says so.
+    /// How long a healed cluster may refuse its clients, if the user has stated it.
     pub(crate) recovery_time: Option<Duration>,
 }
 
@@ -81,12 +81,13 @@ impl TimeScale {
             None if others_are_a_quorum(system, test) => Failover::Expected,
             None => Failover::Never,
         };
+        let recovery_time = time("recovery-time", own.and_then(|own| own.recovery_time.as_ref()))?;
         Ok(Self {
             failover,
             failover_time: test.measured_failover_time.map(|span| span.0).or(stated),
             is_base: system.is_bundled() && test.options.is_empty() && stated.is_none(),
             start_timeout: time("start-timeout", own.and_then(|own| own.start_timeout.as_ref()))?,
-            recovery_time: time("recovery-time", own.and_then(|own| own.recovery_time.as_ref()))?,
+            recovery_time: test.recovery_time.map(|span| span.0).or(recovery_time),
         })
     }
 

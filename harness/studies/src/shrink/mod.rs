@@ -190,8 +190,8 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
     bench.progress.say(&format!("seed {}", stored.test.seed));
     if wait >= LONG_WAIT && stored.test.spec().is_some() {
         let note = format!(
-            "note: each failing run waits about {} for a recovery; to shorten that, lower `recovery-time` in \
-             the system file, and shrink a new run of the test",
+            "note: each failing run waits about {} for a recovery; to shorten that, shrink a new run \
+             of the test with a lower --recovery-time",
             roughly(wait)
         );
         bench.progress.say(&output::wrap(&note, output::width()));

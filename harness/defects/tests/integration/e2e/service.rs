@@ -97,6 +97,14 @@ fn an_eventually_consistent_set_gets_the_recovery_time() {
 
 #[test]
 #[ignore = "slow; run make test-exhaustive"]
+fn the_option_overrides_the_recovery_time_of_the_file() {
+    let options = "--time-limit 2s --recovery-time 10s";
+    let results = run("publishes-late", ("set", "eventual"), "60s", options);
+    assert_finding(options, &results, Some(FindingKind::Violation));
+}
+
+#[test]
+#[ignore = "slow; run make test-exhaustive"]
 fn an_eventually_consistent_queue_gets_the_recovery_time() {
     assert_waits_for_convergence("queue");
 }

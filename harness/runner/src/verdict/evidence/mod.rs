@@ -112,7 +112,7 @@ impl Observed<'_> {
                 vec![
                     "the later faults were omitted, because the cluster did not recover from one".to_owned(),
                 ],
-                "if it recovers slowly, raise `recovery-time` and --failover-time",
+                "if it recovers slowly, raise --recovery-time and --failover-time",
             ),
             false => (
                 Vec::from_iter(omitted.map(|kind| format!("no {kind} fault was injected"))),
