@@ -158,8 +158,15 @@ fn apply(
     let Stored {
         results, directory, ..
     } = execute(Some(control), test, options, store)?;
-    let (reaction, mut reason) = reaction(control, &results, &baseline.results);
-    if reaction == Reaction::Inconclusive && baseline.results.verdict == RunVerdict::Unknown {
+    let (mut reaction, mut reason) = reaction(control, &results, &baseline.results);
+    let exempt = test.exempt_groups().join(", ");
+    if (control, reaction) == (Control::Rollback, Reaction::Missed) && !exempt.is_empty() {
+        reaction = Reaction::Inconclusive;
+        reason = format!(
+            "the run passed, but the data may be in a group that is exempt from faults, and was not rolled back: \
+             {exempt}. To include a group, remove its `faults = false`, or set `x-splitbrain.exempt` to a list without it"
+        );
+    } else if reaction == Reaction::Inconclusive && baseline.results.verdict == RunVerdict::Unknown {
         reason += &format!(
             ". The healthy cluster had no verdict either: {}",
             baseline.results.reason

@@ -115,6 +115,30 @@ impl Test {
         Ok(groups)
     }
 
+    /// The names of the groups that no fault affects. This omits a suite's workloads, whose links have faults, and init
+    /// jobs, which exit before the load.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn exempt_groups(&self) -> Vec<String> {
+        let Some(spec) = self.spec() else {
+            return Vec::new();
+        };
+        let (count, options) = (self.all_nodes().len(), Vec::from_iter(self.options.clone()));
+        // Starting the cluster reports an invalid list of workloads.
+        let workloads = spec.workload_nodes(count as u16, &options).unwrap_or_default();
+        let is_exempt = |node: &Node| node.index() >= count && !workloads.contains(&node.0);
+        let is_job = |name: &str| {
+            let processes = spec
+                .processes
+                .iter()
+                .filter(|it| it.group.as_deref() == Some(name));
+            processes.map(|it| it.oneshot).min() == Some(true)
+        };
+        let mut groups = self.node_groups();
+        groups.retain(|group| group.nodes.iter().any(is_exempt) && !is_job(&group.name));
+        groups.into_iter().map(|group| group.name.to_string()).collect()
+    }
+
     /// The events without the roles in the groups that have no clients, whose terms are unrelated to those of the first.
     pub(crate) fn without_other_groups(&self, events: &[NemesisEvent]) -> Vec<NemesisEvent> {
         let others = self

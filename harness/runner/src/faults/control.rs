@@ -63,7 +63,20 @@ impl<'a> Applying<'a> {
             return self.result;
         }
         let killed = self.cluster.kill_members().map_err(|failure| failure.to_string());
-        killed.map(|()| "every node was killed and kept down".to_owned())
+        killed.map(|()| format!("{} was killed and kept down", self.targets()))
+    }
+
+    /// The nodes that a control affects, as the subject of a sentence.
+    fn targets(&self) -> &'static str {
+        let cluster = self.cluster;
+        match cluster
+            .all_nodes()
+            .into_iter()
+            .all(|node| cluster.has_faults(node))
+        {
+            true => "every node",
+            false => "every node that is not exempt from faults",
+        }
     }
 
     /// The data directory of each node, and the directory of its copy.
@@ -98,12 +111,14 @@ impl<'a> Applying<'a> {
                 fs::remove_dir_all(&copy)?;
             }
         }
-        self.result = Ok(match has_changed {
-            true => "every node restarted with the data that it had five seconds earlier".to_owned(),
-            false => "every node restarted, but no file in a data directory had changed; if the system stores its data \
-                      elsewhere, move that into `{{ data }}` or a volume"
-                .to_owned(),
-        });
+        let data = match has_changed {
+            true => " with the data that it had five seconds earlier",
+            false => {
+                " with an unchanged data directory; if the system stores its data elsewhere, move that into \
+                 `{{ data }}` or a volume"
+            }
+        };
+        self.result = Ok(format!("{} restarted{data}", self.targets()));
         Ok(())
     }
 }

@@ -19,6 +19,7 @@ pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
     let mut limits = settings(test);
     limits.extend(skipped_read_modes(test));
     limits.extend(nodes_without_data(test));
+    limits.extend(exempt_groups(test));
     limits.extend(leader_of_other_data(test));
     if test
         .schedule
@@ -71,6 +72,14 @@ fn nodes_without_data(test: &Test) -> Option<Limit> {
     );
     let advice = "target `primaries` or `all`, or use as many nodes as replicas".to_owned();
     Some(Limit::of_configuration("replicas", detail, Some(advice)))
+}
+
+fn exempt_groups(test: &Test) -> Option<Limit> {
+    let names = test.exempt_groups().join(", ");
+    (!names.is_empty() && !test.schedule.events.is_empty()).then(|| {
+        let detail = format!("these groups are exempt from faults: {names}");
+        Limit::of_configuration("exempt-groups", detail, None)
+    })
 }
 
 /// A file's own workload need not use the data whose leader the driver reports.
@@ -208,6 +217,29 @@ mod tests {
                 .iter()
                 .any(|it| it.detail.contains("only 3 of 5 nodes"));
             assert_eq!(is_reported, expected, "{options}");
+        }
+    }
+
+    #[test]
+    fn exempt_groups_are_a_limit_unless_they_are_workloads_or_jobs() {
+        let directory = tempfile::tempdir().unwrap();
+        let system = directory.path().join("system.toml");
+        let text = "name = 'mine'\nclient.driver = 'etcd'\noptions.workload-groups = 'tests'
+            process = [{ command = ['sh'] }, { group = 'cache', command = ['sh'] },
+                { group = 'tests', command = ['sh'] }, { group = 'db', command = ['sh'] },
+                { group = 'init', command = ['sh'], oneshot = true }]
+            group = [{ name = 'tests', count = 2, faults = false }, { name = 'cache', count = 1 },
+                { name = 'db', count = 1, faults = false }, { name = 'init', count = 1, faults = false }]";
+        std::fs::write(&system, text).unwrap();
+        for (options, expected) in [
+            ("--nemesis kill", Some("db")),
+            ("--nemesis kill --option workload-groups=", Some("tests, db")),
+            ("--nemesis none", None),
+        ] {
+            let line = format!("splitbrain run --system {} {options}", system.display());
+            let limit = exempt_groups(&configure(TestOptions::from_command(&line).unwrap()).unwrap());
+            let names = limit.as_ref().and_then(|it| it.detail.split(": ").nth(1));
+            assert_eq!(names, expected, "{options}");
         }
     }
 

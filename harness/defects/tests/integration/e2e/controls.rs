@@ -33,6 +33,21 @@ fn a_rollback_is_noticed_only_under_a_claim_that_forbids_it() {
 }
 
 #[test]
+#[ignore = "slow; run make test-exhaustive"]
+fn an_unnoticed_rollback_is_inconclusive_if_a_group_is_exempt() {
+    let workspace = Workspace::new();
+    workspace.write_system(CORRECT, "register", "legal");
+    let file = std::fs::read_to_string(workspace.path("system.toml")).unwrap();
+    let process = "process = [{ group = 'db', command = ['sleep', '600'] }, ";
+    let group = "\ngroup = [{ name = 'db', count = 1, faults = false }]";
+    workspace.write("system.toml", &(file.replace("process = [", process) + group));
+    assert_eq!(
+        controls(&workspace, "system.toml"),
+        (3, vec!["inconclusive".into(), "noticed".into()])
+    );
+}
+
+#[test]
 fn a_test_that_fails_on_a_healthy_cluster_notices_nothing() {
     let workspace = Workspace::new();
     workspace.write_system("drops-writes", "register", "linearizable");
