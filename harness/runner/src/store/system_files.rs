@@ -205,9 +205,12 @@ fn mentioned(own: &SystemSpec, path: &Path, text: &str) -> Vec<PathBuf> {
         let is_import = line.starts_with("import ") || line.starts_with("from ");
         for word in line.split(|c: char| !c.is_alphanumeric() && !"._-".contains(c)) {
             if is_import {
-                names.push(format!("{word}.py"));
-                let top = word.split('.').next().filter(|name| !name.is_empty());
-                names.extend(top.into_iter().flat_map(|name| package(own, path, name)));
+                // The directories that an import names need no `__init__.py`.
+                let module = word.trim_start_matches('.').replace('.', "/");
+                let parents = Path::new(&module).ancestors().filter_map(Path::to_str);
+                let packages = parents.filter(|name| !name.is_empty());
+                names.extend(packages.flat_map(|name| package(own, path, name)));
+                names.push(module + ".py");
             } else if word.contains('.') {
                 names.push(word.to_owned());
             }
@@ -454,12 +457,14 @@ mod tests {
     fn an_imported_package_is_stored() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("store/disk")).unwrap();
+        fs::create_dir_all(dir.path().join("store/net")).unwrap();
         for (name, text) in [
             (
                 "system.toml",
                 "name = 'mine'\ncommand = ['./node.py']\nread-mode = [{ name = 'any' }]",
             ),
-            ("node.py", "from store.wal import Log"),
+            ("node.py", "from store.wal import Log\nfrom store.net import peer"),
+            ("store/net/peer.py", ""),
             ("store/wal.py", ""),
             ("store/data.bin", ""),
             ("store/disk/__init__.py", ""),
@@ -470,7 +475,13 @@ mod tests {
         let files = collect(&configure(TestOptions::from_command(&line).unwrap()).unwrap());
         assert_eq!(
             Vec::from_iter(files.iter().map(|it| &it.path)),
-            ["node.py", "store/disk/__init__.py", "store/wal.py"].map(Path::new)
+            [
+                "node.py",
+                "store/disk/__init__.py",
+                "store/net/peer.py",
+                "store/wal.py"
+            ]
+            .map(Path::new)
         );
     }
 
