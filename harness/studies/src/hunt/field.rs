@@ -164,7 +164,7 @@ impl Field {
     }
 
     /// A few types of fault for one run: those that the user still waits for, or else some that are drawn by their weights.
-    /// Without `has_episodes`, no other strategy injects most types, so the untested ones are preferred.
+    /// Without `has_episodes`, no other strategy injects most types, so the untried ones are preferred.
     pub(super) fn swarm(&self, has_episodes: bool, random: &mut Random) -> Vec<FaultKind> {
         let requested = Vec::from_iter(self.untested.requested_kinds());
         // A type that never takes effect must not get every run.
@@ -173,10 +173,10 @@ impl Field {
         }
         let repeated = |(kind, weight): &(FaultKind, u32)| std::iter::repeat_n(*kind, *weight as usize);
         let mut left: Vec<FaultKind> = self.kinds.iter().flat_map(repeated).collect();
-        let untested = self.untested.kinds();
+        let untried = &self.untested.untried_kinds;
         let mut count = 1 + random.below(KINDS_MAX);
-        if !has_episodes && left.iter().any(|it| untested.contains(it)) && random.below(4) > 0 {
-            left.retain(|it| untested.contains(it));
+        if !has_episodes && left.iter().any(|it| untried.contains(it)) && random.below(4) > 0 {
+            left.retain(|it| untried.contains(it));
             count = KINDS_MAX;
         }
         let mut swarm = Vec::new();

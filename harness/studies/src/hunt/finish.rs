@@ -2,10 +2,12 @@
 
 use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::build::Build;
+use splitbrain_reports::results::RunVerdict;
 
 use super::events::Records;
 use super::record::Record;
 use super::search::{Search, Stop};
+use super::untested::UNTESTED_FAULTS;
 use super::{HuntOptions, effort, findings, observed, omitted, report, simulator, swarm};
 use crate::bugs::Checks;
 use crate::config::Speed;
@@ -48,8 +50,13 @@ struct Saved<'a> {
 }
 
 /// What the hunt has not tested, in sentences.
-fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omitted]) -> Vec<String> {
-    let strategies = omitted
+fn omissions(options: &HuntOptions, search: &Search<'_>, saved: &Saved<'_>) -> Vec<String> {
+    // The summary shows this limit itself unless the hunt has failed.
+    let has_failed = saved.assessment.verdict() > RunVerdict::Unknown;
+    let mut limits = saved.assessment.limits.iter();
+    let faults = limits.find(|it| has_failed && it.name == UNTESTED_FAULTS);
+    let strategies = saved
+        .omitted
         .iter()
         .map(|it| format!("Not tried: {}; this needs {}.", it.strategies, it.enabled_by));
     // Crash points use only the first value of each option.
@@ -65,6 +72,7 @@ fn omissions(options: &HuntOptions, search: &Search<'_>, omitted: &[omitted::Omi
     strategies
         .chain(search.unchecked_followers())
         .chain(late)
+        .chain(faults.map(|it| format!("Limit: {}.", it.detail)))
         .chain(search.untested())
         .chain(values)
         .chain(rate)
@@ -118,7 +126,7 @@ fn publish(
         clean_runs: search.clean_runs.iter().collect(),
     };
     let text = serde_json::to_string_pretty(&saved).expect("a record is plain data") + "\n";
-    let omissions = omissions(options, search, &saved.omitted);
+    let omissions = omissions(options, search, &saved);
     let others = other_findings(record, &search.findings, assessment);
     let bugs = report::bugs(directory, record, &search.findings, &others);
     let limits = omissions.iter().cloned().chain(record.errors()).collect();

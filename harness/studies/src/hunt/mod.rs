@@ -36,7 +36,7 @@ mod strategy;
 mod swarm;
 mod throttle;
 mod trial;
-mod untested;
+pub(crate) mod untested;
 
 use std::path::{Path, PathBuf};
 

@@ -10,6 +10,9 @@ use super::field::Field;
 use super::record::UNFINISHED;
 use super::{HuntOptions, loads};
 
+/// The name of the limit that lists the untested types of fault.
+pub(crate) const UNTESTED_FAULTS: &str = "untested-faults";
+
 #[derive(Debug, Default)]
 pub(super) struct Untested {
     /// The read modes without a decided claim in a complete run.
@@ -26,6 +29,8 @@ pub(super) struct Untested {
     no_effect: BTreeMap<String, String>,
     /// The types of fault that took effect in no complete run.
     kinds: Vec<FaultKind>,
+    /// Those that no run has injected at all.
+    pub(super) untried_kinds: Vec<FaultKind>,
     /// Those that the user has named.
     requested: Vec<FaultKind>,
     /// Whether the user has selected strategies, which need not use every read mode and type of fault.
@@ -44,15 +49,12 @@ impl Untested {
             needs_faults,
             workloads: field.workloads.iter().map(|it| it.name).collect(),
             requires_workloads: !options.workload.is_empty(),
+            untried_kinds: kinds.clone(),
             kinds,
             requested,
             is_partial: options.crash_points || !options.strategy.is_empty(),
             ..Self::default()
         }
-    }
-
-    pub(super) fn kinds(&self) -> &[FaultKind] {
-        &self.kinds
     }
 
     pub(super) fn requested_kinds(&self) -> impl Iterator<Item = FaultKind> {
@@ -73,6 +75,8 @@ impl Untested {
     }
 
     pub(super) fn learn(&mut self, results: &RunResults, workload: Option<&str>, is_complete: bool) {
+        self.untried_kinds
+            .retain(|kind| results.faults.iter().all(|it| it.kind != kind.name()));
         if !is_complete {
             return;
         }
@@ -140,8 +144,8 @@ impl Untested {
     pub(super) fn limit(&self) -> Option<Limit> {
         let is_optional = |kind: &&FaultKind| self.is_partial || !self.requested.contains(kind);
         let names = Vec::from_iter(self.kinds.iter().filter(is_optional).map(|kind| kind.name()));
-        let detail = format!("the hunt did not test the faults {}", names.join(", "));
-        (!names.is_empty()).then(|| Limit::of_run("untested-faults", detail, None))
+        let detail = format!("these faults were not tested: {}", names.join(", "));
+        (!names.is_empty()).then(|| Limit::of_run(UNTESTED_FAULTS, detail, None))
     }
 
     /// Sentences about the read modes and workloads that do not prevent a pass.
@@ -248,20 +252,24 @@ mod tests {
         assert_eq!(gaps_after(run("b", Power), true), "");
         assert_eq!(
             untested.limit().unwrap().detail,
-            "the hunt did not test the faults pause"
+            "these faults were not tested: pause"
         );
     }
 
     #[test]
-    fn without_episodes_most_bursts_take_the_untested_faults() {
+    fn without_episodes_most_bursts_take_a_fault_until_it_is_tried() {
         let mut field = Field::unrestricted("raft");
-        field.untested.kinds = vec![FaultKind::Terminate];
-        let count = |has_episodes| {
+        field.untested.untried_kinds = vec![FaultKind::Terminate];
+        let count = |field: &Field, has_episodes| {
             let mut random = crate::workload::Random::new(1, "test");
             let swarms = (0..100).map(|_| field.swarm(has_episodes, &mut random));
             swarms.filter(|it| it.contains(&FaultKind::Terminate)).count()
         };
-        assert!(count(false) > 60 && count(true) < 30);
+        assert!(count(&field, false) > 60 && count(&field, true) < 30);
+        let mut idle = run("a", FaultKind::Terminate);
+        idle.faults[0].no_effect = Some("n1 was down".to_owned());
+        field.untested.learn(&idle, None, true);
+        assert!(count(&field, false) < 30);
     }
 
     #[test]

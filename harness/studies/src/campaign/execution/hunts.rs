@@ -21,6 +21,7 @@ use crate::executor::status::roughly;
 use crate::executor::{Batches, Finished, parse_json, this_program};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::hunt::untested::UNTESTED_FAULTS;
 use crate::store::RunFolder;
 use crate::units::Span;
 use crate::verdict::decision::INTERRUPTED;
@@ -141,13 +142,14 @@ pub(super) fn unexplained_gap(hunt: &RunResults) -> Option<&Gap> {
 }
 
 /// The limits of a further part of a hunt, and the evidence that it lacks as a whole. That is no gap, because the first
-/// part decides whether the unit has tested enough.
+/// part decides whether the unit has tested enough. That part may also have tested the faults that this one omits.
 fn limits_of_continuation(part: &Assessment) -> impl Iterator<Item = Limit> {
     let gaps = part.gaps.iter().filter(|it| it.run.is_none()).map(|gap| {
         let detail = format!("the continuation of a hunt lacks evidence: {}", gap.detail);
         Limit::of_run(&format!("continued-{}", gap.name), detail, gap.advice.clone())
     });
-    gaps.chain(part.limits.iter().cloned())
+    let limits = part.limits.iter().filter(|it| it.name != UNTESTED_FAULTS);
+    gaps.chain(limits.cloned())
 }
 
 /// The results of a run of a hunt, unless a signal may have ended its nodes.
