@@ -89,7 +89,8 @@ impl Effort {
         } else {
             return None;
         };
-        let fix = match self.0.values().all(|it| it.effective_runs == it.runs) {
+        let wasted = sum(|it| it.seconds - it.effective_seconds - it.fault_free_seconds);
+        let fix = match wasted < 1.0 {
             true => "raise --budget or --jobs",
             false => {
                 "raise --budget or --jobs, lower `rate` in the system file, or fix what `splitbrain run` reports"
@@ -161,6 +162,16 @@ mod tests {
                 is_complete,
             );
             assert_eq!(effort.gap(50.0 + seconds as f64, false).is_none(), is_enough);
+        }
+    }
+
+    #[test]
+    fn the_advice_blames_the_system_only_after_an_ineffective_run() {
+        for is_complete in [true, false] {
+            let (mut effort, time) = (Effort::default(), Duration::from_secs(100));
+            effort.add("contention", time, &RunResults::default(), is_complete);
+            let advice = effort.gap(100.0, false).unwrap().advice.unwrap();
+            assert_eq!(advice == "raise --budget or --jobs", is_complete, "{advice}");
         }
     }
 
