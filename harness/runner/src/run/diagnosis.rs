@@ -55,7 +55,8 @@ pub fn workload_tests(options: &TestOptions, store: &Path) -> Result<Vec<Test>> 
             if !skipped.is_empty() {
                 let names: Vec<&str> = skipped.iter().map(|it| it.name).collect();
                 output::note_once(&format!(
-                    "note: skipping the workloads that can check no [[read-mode]] and its claim: {}",
+                    "note: skipping the workloads {}, because they cannot check the claim of any [[read-mode]]; add a \
+                     read mode for them, or omit them from `workloads`",
                     names.join(", ")
                 ));
             }

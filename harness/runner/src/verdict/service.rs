@@ -185,7 +185,7 @@ impl Unserved {
             limit(
                 moved,
                 "no longer serves",
-                ", which another node took over",
+                ", which other nodes now serve",
                 Some("report the roles of the nodes in their status"),
             ),
             limit(
@@ -408,7 +408,7 @@ mod tests {
                     .map(|it| it.detail)
             ),
             [
-                "n2 no longer serves write, which another node took over",
+                "n2 no longer serves write, which other nodes now serve",
                 "n1 was sent no write, and n3 was sent no write after the cluster recovered",
                 "n4 served no write after the faults, which is not required of a node with corrupted files"
             ]
