@@ -66,7 +66,9 @@ fn a_scenario_that_violates_a_claim_fails_the_comparison() {
     );
     let [(cell, _)] = cells(&comparison);
     assert_eq!(cell.outcome, Outcome::Violation);
-    assert_contains(&output, &["scenario idle-leader", "✗stale"]);
+    // The anomaly has another name if the missed write overlapped the previous one.
+    assert_eq!(cell.refuted.as_deref(), Some("linearizable"));
+    assert_contains(&output, &["scenario idle-leader", "✗: violates the claim"]);
 }
 
 #[test]
