@@ -491,7 +491,7 @@ impl Stage<'_> {
         if ending.needs_evidence(after) {
             let (recovery, unserved) = self.await_recovery(service, start_up).await.unzip();
             let both = unserved.flatten().into_iter().chain(after.unserved.take());
-            after.unserved = both.max_by_key(Unserved::is_certain);
+            after.unserved = both.max_by_key(Unserved::severity);
             after.recovery = recovery;
             let is_standby = |node| ending.load.service.is_standby(node, ending.view.is_leader(node));
             after.has_standbys = (0..self.cluster.addrs().len()).any(is_standby);

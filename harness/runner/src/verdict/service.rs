@@ -50,7 +50,7 @@ impl Unserved {
     }
 
     /// Whether it gives a confirmed finding.
-    pub(crate) fn is_certain(&self) -> bool {
+    fn is_certain(&self) -> bool {
         let is_lost = |it: &Pending| {
             it.is_lost(self.now_ns, self.recovery_time) && it.last_failure.cause != Cause::Conflict
         };
@@ -60,11 +60,12 @@ impl Unserved {
             && self.caveat.is_none()
     }
 
-    /// Ranks a confirmed finding first, and then the longest refusal.
-    pub(crate) fn severity(&self) -> (bool, Option<u64>) {
+    /// Ranks a confirmed finding first, then any other loss, and then the longest refusal.
+    pub(crate) fn severity(&self) -> (bool, bool, Option<u64>) {
         let since_ns = self.refused().map(|it| it.since_ns).min();
         (
             self.is_certain(),
+            self.has_loss(),
             since_ns.map(|ns| self.now_ns.saturating_sub(ns)),
         )
     }
@@ -377,6 +378,17 @@ mod tests {
         )));
         let unmeasured = outcome(|it| it.overload = Err("unknown".to_owned()));
         assert!(matches!(unmeasured, RuleOutcome::Violated(finding) if !finding.confirmed));
+    }
+
+    #[test]
+    fn a_longer_outage_is_more_severe_unless_it_has_less_evidence() {
+        let ascending = [
+            unserved(|it| (it.now_ns, it.pending[0].failures) = (4 * it.now_ns, 2)),
+            unserved(|it| (it.now_ns, it.overload) = (3 * it.now_ns, Ok(0.9))),
+            unserved(|_| {}),
+            unserved(|it| it.now_ns *= 2),
+        ];
+        assert!(ascending.is_sorted_by(|a, b| a.severity() < b.severity()));
     }
 
     #[test]
