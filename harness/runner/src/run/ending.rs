@@ -63,8 +63,7 @@ impl Stage<'_> {
         let system = self.system;
         let (members, cluster, weights) = (self.members(), Arc::clone(&self.cluster), self.test.weights());
         let limits = self.recovery_limits(start_up);
-        // The few operations of a slow Maelstrom run may all be of one kind.
-        let may_go_on = !self.test.schedule.events.is_empty() || self.test.maelstrom().is_some();
+        let has_faults = !self.test.schedule.events.is_empty();
         let ok_ops_min = self.test.ok_ops_min();
         let (marker, began_ns) = (&self.recovering, self.pen.clock().now_ns());
         let recovered = async {
@@ -74,7 +73,7 @@ impl Stage<'_> {
                     .await;
             if recovery == Recovery::default() {
                 time::sleep(AFTERWARDS.saturating_sub(view.unchanged_for())).await;
-                if let Some(Err(error)) = may_go_on.then(|| cluster.recheck_readiness()) {
+                if has_faults && let Err(error) = cluster.recheck_readiness() {
                     recovery
                         .doubts
                         .push(format!("the readiness checks cannot be repeated: {error}"));
@@ -83,7 +82,7 @@ impl Stage<'_> {
                 let awaits_service = || !load.served.has(ok_ops_min, weights) && Instant::now() < deadline;
                 let pending = || cluster.set_up().map_or_else(Vec::new, |_| cluster.pending());
                 let awaits_process = || !pending().is_empty() && Instant::now() < deadline;
-                while may_go_on && (awaits_service() || awaits_process()) {
+                while awaits_service() || awaits_process() {
                     // A cluster that serves has recovered, even if contention makes every compare-and-set fail.
                     mark(
                         marker,

@@ -202,6 +202,13 @@ fn a_malformed_response_under_load_is_an_error_of_the_system() {
 }
 
 #[test]
+fn a_short_run_without_faults_continues_until_enough_operations_are_served() {
+    let options = "--nodes 1 --read-mode log --mix read=1,write=1 --readers 0 --rate 5 --time-limit 1s";
+    let (results, output) = Workspace::new().run(options, 0);
+    assert!(results.ops.ok_writes >= 10, "{output}");
+}
+
+#[test]
 fn a_hunt_that_cannot_save_its_corpus_does_not_start() {
     let system = System::new("none", "", "");
     let (exit, output) = system.command("hunt", "--corpus node.sh/corpus.json");
