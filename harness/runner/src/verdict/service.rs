@@ -1,5 +1,6 @@
 //! The rule that clients are served again whenever no fault is active, wherever they were before.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -60,14 +61,11 @@ impl Unserved {
             && self.caveat.is_none()
     }
 
-    /// Ranks a confirmed finding first, then any other loss, and then the longest refusal.
-    pub(crate) fn severity(&self) -> (bool, bool, Option<u64>) {
+    /// Ranks a confirmed finding first, then any other loss. Among equals, it prefers the latest observation of the
+    /// earliest outage, which no later fault can have caused.
+    pub(crate) fn severity(&self) -> impl Ord + use<> {
         let since_ns = self.refused().map(|it| it.since_ns).min();
-        (
-            self.is_certain(),
-            self.has_loss(),
-            since_ns.map(|ns| self.now_ns.saturating_sub(ns)),
-        )
+        (self.is_certain(), self.has_loss(), Reverse(since_ns), self.now_ns)
     }
 
     pub(crate) fn has_refusals(&self) -> bool {
@@ -381,10 +379,11 @@ mod tests {
     }
 
     #[test]
-    fn a_longer_outage_is_more_severe_unless_it_has_less_evidence() {
+    fn the_first_certain_outage_is_reported_with_its_whole_duration() {
         let ascending = [
             unserved(|it| (it.now_ns, it.pending[0].failures) = (4 * it.now_ns, 2)),
             unserved(|it| (it.now_ns, it.overload) = (3 * it.now_ns, Ok(0.9))),
+            unserved(|it| (it.now_ns, it.pending[0].since_ns) = (3 * it.now_ns, 9_000_000_000)),
             unserved(|_| {}),
             unserved(|it| it.now_ns *= 2),
         ];
