@@ -4,7 +4,7 @@ use std::fs;
 
 use splitbrain_reports::event_log::{Cause, Entry};
 
-use crate::support::{EQUAL_MIX, Workspace, assert_contains};
+use crate::support::{Workspace, assert_contains};
 
 /// The bundled Raft as a plain system file, with a script before it.
 fn raft_after(workspace: &Workspace, keys: &str, script: &str) {
@@ -98,7 +98,7 @@ fn log_files_and_floods_are_captured_as_limited_text() {
     let workspace = Workspace::new();
     let script = r"printf '\033[31m<b>red\377\nis {{ index == 0 }}' >server.log; yes flood | head -c 6000000";
     raft_after(&workspace, "logs = ['*.log']\nelection-safety = true", script);
-    let mut run = workspace.run_command(&format!("mine.toml --time-limit 2s --nemesis none {EQUAL_MIX}"));
+    let mut run = workspace.run_command("mine.toml --time-limit 2s --nemesis none");
     crate::support::finish(run.env("SPLITBRAIN_MAX_LOG_MIB", "1").spawn().unwrap(), 0);
     let lines: Vec<String> = entries(&workspace, "--node n1 --grep red|True$")
         .into_iter()

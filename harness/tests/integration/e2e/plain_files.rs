@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{EQUAL_MIX, Workspace, assert_contains, repository, schedule};
+use crate::support::{Workspace, assert_contains, repository, schedule};
 
 /// A workspace whose `system.toml` is the plain Raft file, after `edit`.
 fn workspace(edit: impl FnOnce(String) -> String) -> Workspace {
@@ -26,7 +26,7 @@ fn a_status_request_can_report_the_digest_of_a_replica() {
                 .replace("election-safety = true", "")
         });
         let (results, _) = workspace.run(
-            &format!("system.toml --read-mode log --nemesis none --rate 100 --time-limit 3s {EQUAL_MIX}"),
+            "system.toml --read-mode log --nemesis none --rate 100 --time-limit 3s",
             code,
         );
         assert_eq!(
@@ -49,7 +49,7 @@ fn a_file_can_declare_sessions() {
         format!("sessions = true\n{node}[[read-mode]]\nname = 'local'\nclaim = 'ordered-sequential'\n")
     });
     workspace.run(
-        &format!("system.toml --nemesis none --move-every 100ms --rate 200 --time-limit 3s {EQUAL_MIX}"),
+        "system.toml --nemesis none --move-every 100ms --rate 200 --time-limit 3s",
         0,
     );
     assert_contains(

@@ -1,6 +1,6 @@
 //! System files with `[[process]]` tables. The servers are bundled nodes.
 
-use crate::support::{EQUAL_MIX, Workspace, assert_contains, finish};
+use crate::support::{Workspace, assert_contains, finish};
 
 /// A Raft cluster of bundled nodes, followed by `more`.
 fn raft(workspace: &Workspace, top: &str, more: &str) {
@@ -268,10 +268,7 @@ fn a_server_that_rejects_outdated_versions_passes() {
     let output = doctor(&workspace, 0);
     assert_contains(&output, &["a cas that expects an overwritten value"]);
     assert_eq!(output.matches("POST /v3/kv/txn").count(), 2, "{output}");
-    workspace.run(
-        &format!("mine.toml --nodes 1 --keys 2 --time-limit 2s {EQUAL_MIX}"),
-        0,
-    );
+    workspace.run("mine.toml --nodes 1 --keys 2 --time-limit 2s", 0);
 }
 
 #[test]
@@ -308,7 +305,7 @@ fn a_driver_that_does_not_match_the_server_is_an_error() {
 fn the_python_helper_serves_a_node_and_a_client_program() {
     let workspace = Workspace::new();
     workspace.expect("init json-lines", 0);
-    workspace.run(&format!("system.toml --nodes 1 --time-limit 2s {EQUAL_MIX}"), 0);
+    workspace.run("system.toml --nodes 1 --time-limit 2s", 0);
     // The client prints, which must not disturb the protocol, and outlives its node.
     let client = r#"
 import json, socket, splitbrain

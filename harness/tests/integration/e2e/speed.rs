@@ -3,7 +3,7 @@
 use serde_json::Value;
 use splitbrain::results::{Results, SystemError};
 
-use crate::support::{EQUAL_MIX, Workspace, assert_contains};
+use crate::support::{Workspace, assert_contains};
 
 /// Writes `mine.toml`: the bundled Raft as a user's system, with a shell script as a second process of each node.
 fn write_system(workspace: &Workspace, script: &str) {
@@ -53,7 +53,7 @@ fn a_run_at_speed_one_without_clock_faults_is_not_traced() {
         &workspace,
         r"grep -q '^TracerPid:.0$' /proc/self/status && exec sleep 1000",
     );
-    workspace.run(&format!("mine.toml --time-limit 2s {EQUAL_MIX}"), 0);
+    workspace.run("mine.toml --time-limit 2s", 0);
     assert_eq!(stored_speed(&workspace), Value::Null);
     for speed in ["0", "2.5", "-1", "fast"] {
         assert_contains(

@@ -18,10 +18,6 @@ use tempfile::TempDir;
 /// How long a test waits for something that takes a second on an idle machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The mix for a short run of registers without faults. A pass needs ten successful compare-and-sets, and only a run with
-/// faults waits for them. With the default mix, fewer than a tenth of the requests are compare-and-sets.
-pub const EQUAL_MIX: &str = "--mix read=1,write=1,cas=1";
-
 /// The built program with these arguments. What the environment of the tests says is no part of them.
 pub fn splitbrain(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_splitbrain"));
