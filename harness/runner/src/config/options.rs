@@ -349,7 +349,8 @@ pub struct TestOptions {
     )]
     pub schedule: Option<PathBuf>,
 
-    /// Duration of the load [default: 30s, or as long as the faults and the system's failovers need]
+    /// Duration of the load, which then continues until the cluster has served enough operations
+    /// [default: 30s, or as long as the faults and the system's failovers need]
     #[arg(
         long,
         value_name = "TIME",

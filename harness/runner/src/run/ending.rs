@@ -108,6 +108,10 @@ impl Stage<'_> {
             }
         };
         let (mut interrupted, mut checks) = (self.interrupted.clone(), ticks());
+        let phase = match has_faults {
+            true => "waiting for the cluster to recover",
+            false => "waiting for the cluster to serve enough operations",
+        };
         let silence = time::sleep(SILENT_WAIT);
         tokio::pin!(recovered, silence);
         mark(marker, true);
@@ -116,7 +120,7 @@ impl Stage<'_> {
                 recovery = &mut recovered => break Some(recovery),
                 _ = interrupted.wait_for(Option::is_some) => break None,
                 _ = checks.tick() => if has_deaths(&cluster) || load.malformed.get().is_some() { break None },
-                () = &mut silence, if !silence.is_elapsed() => self.progress.phase("waiting for the cluster to recover"),
+                () = &mut silence, if !silence.is_elapsed() => self.progress.phase(phase),
             }
         };
         mark(marker, false);
