@@ -210,7 +210,7 @@ impl Record {
             output::plural(self.incomplete_runs, "run"),
             self.last_unmet.as_ref()?,
         );
-        Some(format!("{runs} ended as unknown; in the last, {last}."))
+        Some(format!("{runs} did not complete the test; in the last, {last}."))
     }
 
     /// A sentence for each assertion that never passed, and for each action that never succeeded.

@@ -144,7 +144,7 @@ impl Untested {
     pub(super) fn limit(&self) -> Option<Limit> {
         let is_optional = |kind: &&FaultKind| self.is_partial || !self.requested.contains(kind);
         let names = Vec::from_iter(self.kinds.iter().filter(is_optional).map(|kind| kind.name()));
-        let detail = format!("these faults were not tested: {}", names.join(", "));
+        let detail = format!("no complete run tested these faults: {}", names.join(", "));
         (!names.is_empty()).then(|| Limit::of_run(UNTESTED_FAULTS, detail, None))
     }
 
@@ -252,7 +252,7 @@ mod tests {
         assert_eq!(gaps_after(run("b", Power), true), "");
         assert_eq!(
             untested.limit().unwrap().detail,
-            "these faults were not tested: pause"
+            "no complete run tested these faults: pause"
         );
     }
 
