@@ -339,10 +339,11 @@ impl Preflight {
             return match (completion.is_unreadable, is_unserved) {
                 (true, _) => End::Misfit(format!("{node}'s response to {what} cannot be used: {text}")),
                 (_, true) => End::Unserved(format!(
-                    "{what} does not succeed at {node}: {text}. {check}, and the node's log"
+                    "before the load, {what} did not succeed at {node}: {text}. {check}, and the node's log"
                 )),
                 _ => End::Misfit(format!(
-                    "{what} at {node} returned `{}`, where {expected} is expected. {check}",
+                    "before the load, {what} at {node} returned `{}`, where {expected} is expected. {check}. \
+                     If that is correct, the server is at fault",
                     describe(completion)
                 )),
             };
