@@ -80,7 +80,7 @@ fn served(run: &Observed<'_>, name: &str, when: &str, period: &Range<u64>) -> Co
         )
     });
     let mut kinds = counts.iter().zip(refused);
-    let is_refused = kinds.any(|((_, wanted, count), refused)| *wanted && *count < least && refused >= least);
+    let is_refused = kinds.any(|((_, wanted, count), refused)| *wanted && *count < least && refused > *count);
     let advice = || {
         if period.start == 0 && !run.faults.is_empty() && !test.schedule.waits_for_load {
             "set `wait-for-load = true` at the top of the schedule, which delays the faults until clients have been served".to_owned()

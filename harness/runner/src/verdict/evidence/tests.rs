@@ -168,6 +168,19 @@ fn each_operation_type_and_read_mode_is_needed_before_and_after_the_faults() {
 }
 
 #[test]
+fn a_few_operations_that_all_failed_are_not_blamed_on_the_rate() {
+    let mut run = Run::new("--rate 5");
+    let mut is_first = true;
+    run.history.ops.retain_mut(|op| {
+        let is_cas = matches!(op.action, Action::Cas { .. });
+        op.outcome = if is_cas { Outcome::Fail } else { op.outcome };
+        !is_cas || std::mem::take(&mut is_first)
+    });
+    let advice = run.unmet().remove(0).advice.unwrap();
+    assert!(advice.contains("before the faults failed"), "{advice}");
+}
+
+#[test]
 fn what_the_mix_omits_is_not_missed_but_reads_always_are() {
     let mut run = Run::new("--mix write=1");
     run.history
