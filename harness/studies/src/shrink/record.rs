@@ -81,8 +81,11 @@ impl Size {
         let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1e3);
         let unknown = || UNKNOWN.to_owned();
         [
-            ("faults", format!("{} ({})", self.faults, seconds(self.fault_ms))),
-            ("load", seconds(self.time_limit_ms)),
+            (
+                "scheduled faults",
+                format!("{} ({})", self.faults, seconds(self.fault_ms)),
+            ),
+            ("time limit", seconds(self.time_limit_ms)),
             (
                 "keys",
                 match (self.keys, self.keys_at_once) {
@@ -234,7 +237,7 @@ impl Shrunk {
         let mut table = Table::new().text("").text("was").text("is");
         for ((name, was), (_, is)) in self.before.rows().into_iter().zip(self.after.rows()) {
             // A test suite without a driver has no clients.
-            let applies = self.before.clients > 0 || ["faults", "load"].contains(&name);
+            let applies = self.before.clients > 0 || ["scheduled faults", "time limit"].contains(&name);
             if applies && (was != UNKNOWN || is != UNKNOWN) {
                 table.row(vec![name.to_owned(), was, is]);
             }
