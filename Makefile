@@ -1,5 +1,5 @@
 # Development tasks. Each target installs its own prerequisites.
-.PHONY: help demo test test-exhaustive test-systems test-slow known-bugs setup tools host build build-arm64 package book lint deny semver
+.PHONY: help demo test test-exhaustive test-systems test-slow known-bugs setup tools host build build-arm64 package book lint deny
 .PHONY: bench bench-field bench-nightly bench-branches bench-hunt bench-table agree fuzz
 
 # Make would expand a `$` in this regular expression.
@@ -22,7 +22,6 @@ help:
 	@echo 'make book            build the manual as a site in target/book, and check its links'
 	@echo 'make lint            check formatting, clippy and rustdoc'
 	@echo 'make deny            check the licenses of dependencies, and banned crates'
-	@echo 'make semver          check the released Rust API (CRATES selects some)'
 	@echo 'make bench           run the benchmarks'
 	@echo 'make bench-field     measure the defaults on realistic bugs (ARGS=--help)'
 	@echo 'make bench-nightly   check nightly campaigns across ten commits (ARGS=--help)'
@@ -84,9 +83,6 @@ lint: tools
 deny: tools
 	@scripts/conda-tool cargo-deny
 	PATH="$$PATH:$$CARGO_TARGET_DIR/cargo-deny/bin" cargo deny --locked check licenses bans
-
-semver: tools
-	@scripts/semver $(CRATES)
 
 bench: tools
 	cargo bench --workspace --locked

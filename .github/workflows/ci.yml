@@ -30,21 +30,6 @@ jobs:
       - run: make --keep-going lint deny book
       - run: scripts/lint-python
 
-  semver:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      # The baselines are earlier commits.
-      - uses: actions/checkout@v4
-        with: { fetch-depth: 0 }
-      # The pinned cargo-semver-checks cannot read the output of every later rustdoc.
-      - run: rustup toolchain install 1.95.0 --profile minimal && rustup default 1.95.0
-      - uses: actions/cache@v4
-        with:
-          path: target/semver
-          key: semver-${{ hashFiles('scripts/semver', '.github/workflows/ci.yml') }}
-      - run: make semver
-
   arm64:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

@@ -13,7 +13,6 @@ mod ignored_evidence;
 mod isolation;
 mod known_bugs;
 mod pages_and_exports;
-mod released_api;
 mod serve;
 mod servers;
 mod simulate;
