@@ -58,7 +58,6 @@ pub mod ongoing;
 pub mod orders;
 mod recent;
 mod restored;
-#[doc(hidden)]
 pub mod sort;
 pub mod staleness;
 pub mod stats;

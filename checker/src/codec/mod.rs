@@ -38,13 +38,11 @@ use std::path::Path;
 use std::str::FromStr;
 
 pub use edn::edn_value;
-#[doc(hidden)]
 pub use export::to_calls;
 pub use export::{ExportError, KeyPart, Loss, each_key, export, export_calls};
 pub use json::json_value;
 pub use lines::{Entry, Stream};
 pub use plain_registers::read_registers;
-#[doc(hidden)]
 pub use registers::Placeholders;
 pub use registers::to_registers;
 pub use sessions::read_cobra;
@@ -210,7 +208,6 @@ impl Imported {
     }
 
     /// Like [`Self::registers`] for keys, values and processes of any type, which `names` replaces with integers.
-    #[doc(hidden)]
     #[must_use]
     pub fn numbered_registers(&self, names: &mut Placeholders) -> Option<History> {
         self.registers_by(&mut |name| names.number(name))
@@ -284,7 +281,6 @@ pub fn read_verbatim(
 }
 
 /// Like [`read_verbatim`], but an all-uppercase operation name is not lowercased.
-#[doc(hidden)]
 pub fn read_keeping_case(
     input: &mut dyn Read,
     format: Option<Format>,

@@ -15,7 +15,6 @@ const PLACEHOLDER_MIN: i64 = 9_100_000_000_000_000_000;
 pub(super) type Numbering<'a> = &'a mut dyn FnMut(&Datum) -> Option<i64>;
 
 /// Integers that represent the keys, values and processes for which a [`History`] has no type.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Placeholders {
     numbers: FxHashMap<Datum, i64>,

@@ -7,7 +7,6 @@ use super::{Content, Imported};
 impl Imported {
     /// The history as its timestamps order it, if that differs from the order of the file. Equal times are concurrent,
     /// and each process keeps its own order. The calls must not have been changed since they were read.
-    #[doc(hidden)]
     #[must_use]
     pub fn in_time_order(&self) -> Option<Self> {
         let mut sorted = (!self.recorded_ns.is_empty()).then(|| self.clone())?;

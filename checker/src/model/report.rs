@@ -49,13 +49,6 @@ pub struct CallsCounterexample {
 pub(super) const UNSPECIFIC: &str = "no order of the ops explains";
 
 impl CallsCounterexample {
-    /// Whether the reason names a cause, rather than only the call that no order explains.
-    #[deprecated(note = "use `BuiltIn::names_cause`, which does not depend on the wording")]
-    #[must_use]
-    pub fn has_specific_reason(&self) -> bool {
-        !self.reason.starts_with(UNSPECIFIC)
-    }
-
     /// Whether a completed call counts as indeterminate, because it was still open when the culprit completed. Among
     /// simultaneous completions, later calls count as open.
     #[must_use]

@@ -6,7 +6,6 @@ use crate::call::{Call, Calls, Datum};
 use crate::history::{Action, History, Op, Outcome, ProcessId, Value};
 
 /// Converts a register history to calls, without versions, nodes and read modes.
-#[doc(hidden)]
 #[must_use]
 pub fn to_calls(history: &History) -> Calls {
     let value = |value: Value| Datum::Int(value.0);
