@@ -7,7 +7,6 @@ mod stderr;
 
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
-use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -51,8 +50,7 @@ pub const COMMAND: ClientProgram = ClientProgram(None);
 struct Pool {
     /// The command for each node with clients.
     programs: Vec<(NodeId, Program)>,
-    /// It is never modified, and the released [`ClientProgram`] is unwind safe.
-    hosts: AssertUnwindSafe<Hosts>,
+    hosts: Hosts,
     /// The prefix of the run on an existing cluster.
     key_prefix: String,
     log: PathBuf,
@@ -119,7 +117,7 @@ impl Pool {
             .find(|(id, _)| *id == node)
             .ok_or_else(not_configured)?;
         // Several nodes of an existing cluster may share an address.
-        let hosts: &Hosts = &self.hosts;
+        let hosts = &self.hosts;
         let own = hosts.get(node);
         let mut candidates = std::iter::once(own).chain(&hosts.0);
         let server = candidates
@@ -520,7 +518,7 @@ impl ClientProgram {
                 .map(|host| host.id)
                 .zip(programs)
                 .collect(),
-            hosts: AssertUnwindSafe(settings.hosts.clone()),
+            hosts: settings.hosts.clone(),
             key_prefix: settings.hosts.key_prefix(),
             log: settings.logs.join(LOG),
             is_workload,

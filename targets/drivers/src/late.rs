@@ -19,10 +19,6 @@ static LINGERING: Semaphore = Semaphore::const_new(64);
 #[derive(Debug)]
 pub(crate) struct Late<T>(VecDeque<(u64, T, oneshot::Sender<Completion>)>);
 
-// Released types that contain this have these traits.
-impl<T> std::panic::UnwindSafe for Late<T> {}
-impl<T> std::panic::RefUnwindSafe for Late<T> {}
-
 impl<T> Late<T> {
     pub(crate) fn new() -> Self {
         Self(VecDeque::new())

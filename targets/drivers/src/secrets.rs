@@ -116,16 +116,16 @@ pub fn known() -> Vec<String> {
 }
 
 /// A limit on the length of a text.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub enum Length {
+    /// In bytes.
     Bytes(usize),
+    /// In characters.
     Chars(usize),
 }
 
 /// The beginning of a text, followed by `marker` if the text exceeds `limit`. Secrets are masked first, because a short
 /// part of one cannot be recognized later.
-#[doc(hidden)]
 #[must_use]
 pub fn truncated(text: &str, limit: Length, marker: &str) -> String {
     let text = redact(text);

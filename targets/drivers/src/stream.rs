@@ -1,7 +1,6 @@
 //! A connection with or without TLS.
 
 use std::io;
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,10 +22,6 @@ pub(crate) struct Stream {
     has_sent: bool,
     has_received: bool,
 }
-
-// Released types that contain a stream have these traits, as a socket does.
-impl UnwindSafe for Stream {}
-impl RefUnwindSafe for Stream {}
 
 impl Stream {
     pub(crate) fn plain(socket: TcpStream, port: Option<Arc<Port>>) -> Self {
