@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use splitbrain_nemesis::conductor::{ConductError, Conducted, Event, StopRequest, conduct as carry_out};
+use splitbrain_nemesis::conductor::{
+    ConductError, Conducted, Event, Hold, StopRequest, conduct as carry_out,
+};
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::{Node, NodeSet};
 use splitbrain_nemesis::process::{NodeState, Nodes};
@@ -54,7 +56,15 @@ pub(crate) fn run(
         sink(&event);
         events.push(event);
     };
-    let result = carry_out(schedule, cluster.arena(&leader), &clock, 0, stop, &mut record);
+    let result = carry_out(
+        schedule,
+        cluster.arena(&leader),
+        &clock,
+        0,
+        stop,
+        &mut record,
+        &mut |_| Hold::Release,
+    );
     (result, events)
 }
 

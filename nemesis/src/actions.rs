@@ -37,7 +37,6 @@ pub trait Actions: Sync {
 }
 
 /// The state that one process of a node is to have.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ProcessOrder {
@@ -50,7 +49,6 @@ pub enum ProcessOrder {
 }
 
 /// What faults need from the caller, which knows the processes and the files of each node.
-#[doc(hidden)]
 pub trait NodeControl: Sync {
     /// Whether a node runs a process with this name.
     fn has_process(&self, node: Node, name: &str) -> bool;

@@ -46,7 +46,6 @@
 
 pub mod actions;
 pub mod commands;
-mod compat;
 pub mod conductor;
 pub mod data;
 pub mod disk;
@@ -54,7 +53,6 @@ pub mod events;
 pub mod facility;
 pub mod faults;
 pub mod firewall;
-#[doc(hidden)]
 pub mod groups;
 pub mod grudge;
 pub mod impair;

@@ -25,7 +25,6 @@ pub struct Held<'a> {
 }
 
 /// The start or the end of a fault, which is due.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct Step<'a> {
     /// The fault.
@@ -38,9 +37,6 @@ pub struct Step<'a> {
     pub is_healed: bool,
     /// How long this step has been postponed.
     pub waited: Duration,
-    /// Unlike `#[non_exhaustive]`, this lets the tests of other crates construct a step.
-    #[doc(hidden)]
-    pub non_exhaustive: (),
 }
 
 impl<'a> Step<'a> {
@@ -90,7 +86,6 @@ impl Conductor<'_> {
                 active: &Vec::from_iter(active),
                 is_healed: states.all(|state| matches!(state, PartState::Waiting | PartState::Healed)),
                 waited,
-                non_exhaustive: (),
             });
             if decision != Hold::Keep {
                 self.origin_ns += now_ns - began_ns;

@@ -22,7 +22,6 @@ use std::time::{Duration, Instant};
 pub use hold::{Held, Hold, Step};
 pub use stop::StopRequest;
 
-pub use crate::compat::conduct_holding;
 use crate::events::{Fired, LogFollower};
 use crate::faults::minority_corruption::revert_and_restart;
 use crate::faults::{self, Arena, Evidence, Fault, FaultError};
@@ -130,28 +129,11 @@ pub enum ConductError {
 /// Executes `schedule`, whose times count from `origin_ns` on `clock` (nanoseconds, monotonic). Blocks until the last
 /// fault is healed, or until shortly after `stop` is requested. Events go to `sink` as they happen.
 ///
+/// It calls `hold` before it starts or heals a fault, and again for as long as that returns [`Hold::Keep`].
+///
 /// # Errors
 /// If a step of a fault fails, or if a fault is not healed at the end. An unconfirmed fault is not an error.
 pub fn conduct(
-    schedule: &Schedule,
-    arena: Arena<'_>,
-    clock: &dyn Fn() -> u64,
-    origin_ns: u64,
-    stop: &StopRequest,
-    sink: &mut dyn FnMut(Event),
-) -> Result<Conducted, ConductError> {
-    conduct_paced(schedule, arena, clock, origin_ns, stop, sink, &mut |_| {
-        Hold::Release
-    })
-}
-
-/// Like [`conduct`], but calls `hold` before it starts or heals a fault, and again for as long as that returns
-/// [`Hold::Keep`].
-///
-/// # Errors
-/// As [`conduct`].
-#[doc(hidden)]
-pub fn conduct_paced(
     schedule: &Schedule,
     arena: Arena<'_>,
     clock: &dyn Fn() -> u64,

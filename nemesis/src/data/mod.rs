@@ -14,7 +14,7 @@ pub(crate) use contents::Contents;
 pub use reads::CorruptedFile;
 use reads::Reads;
 
-use crate::process::{Death, matches_log};
+use crate::process::matches_log;
 
 /// The most file data that is held in memory, for one file, one rollback or the changes that can be reverted.
 pub(crate) const BYTES_MAX: u64 = 256 << 20;
@@ -25,8 +25,6 @@ pub struct DataDirectory {
     root: PathBuf,
     logs: Vec<PathBuf>,
     state: Arc<Mutex<State>>,
-    /// Only `compat` uses it.
-    pub(crate) exits: Arc<Mutex<Vec<Death>>>,
 }
 
 #[derive(Debug, Default)]
@@ -51,7 +49,6 @@ impl DataDirectory {
             root,
             logs: Vec::new(),
             state: Arc::default(),
-            exits: Arc::default(),
         }
     }
 

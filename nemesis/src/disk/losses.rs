@@ -57,7 +57,6 @@ fn renames(node: Node, inventory: &Inventory, remaining: &[(Ino, PathBuf)]) -> V
 
 impl Disk {
     /// Omits these files of the data directory from the losses, because the harness writes them at each start.
-    #[doc(hidden)]
     pub fn omit_from_losses(&self, paths: Vec<PathBuf>) {
         self.state().omitted_from_losses = paths;
     }

@@ -40,7 +40,6 @@ impl Watched {
 
 impl Disk {
     /// Reports the operations on it as those of `node` from now on.
-    #[doc(hidden)]
     pub fn report_to(&self, events: &Events, node: Node) {
         self.state().events = Some((events.clone(), node));
     }

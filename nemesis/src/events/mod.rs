@@ -242,7 +242,6 @@ impl Events {
     }
 
     /// Whether the armed trigger waits for something that may take many writes.
-    #[doc(hidden)]
     #[must_use]
     pub fn needs_writes(&self) -> bool {
         const MANY: u64 = 100;

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use rand_chacha::ChaCha8Rng;
 
 use super::{Arena, Evidence, FaultError};
-use crate::compat::AddedVariant;
 use crate::node::{Node, NodeSet, names};
 use crate::process::NodeState;
 use crate::rng;
+use crate::schedule::handles::AddedVariant;
 use crate::schedule::{FaultVariant, ScheduledFault};
 
 /// The longest time for which a fault that targets the leader waits for one. An election takes less, unless it cannot

@@ -101,7 +101,6 @@ pub struct Arena<'a> {
 
 impl<'a> Arena<'a> {
     /// Makes the disks of all nodes report their file operations as events.
-    #[doc(hidden)]
     pub fn observe_disks(&self) {
         for node in self.nodes.nodes() {
             if let Some(disk) = self.nodes.disk(node) {
@@ -232,7 +231,6 @@ pub struct Effects {
 
 impl Effects {
     /// Why the fault affected only the probes that confirm it, if it did.
-    #[doc(hidden)]
     #[must_use]
     pub fn why_ineffective(&self) -> Option<&'static str> {
         if self.found_no_traffic {

@@ -16,7 +16,6 @@ pub(super) struct Part {
 
 impl Network {
     /// The same network with these groups. The first has the nodes with clients.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_groups(mut self, groups: Vec<NodeGroup>) -> Self {
         self.groups = groups.into();
@@ -24,7 +23,6 @@ impl Network {
     }
 
     /// Its groups, if it was [given any](Self::with_groups).
-    #[doc(hidden)]
     #[must_use]
     pub fn groups(&self) -> &[NodeGroup] {
         &self.groups
@@ -85,7 +83,6 @@ impl Network {
     ///
     /// # Errors
     /// If iptables fails.
-    #[doc(hidden)]
     pub fn count_packets(&mut self) -> Result<(), FirewallError> {
         let firewall = Firewall::find()?;
         for node in &self.nodes {
@@ -102,7 +99,6 @@ impl Network {
     ///
     /// # Errors
     /// If iptables fails.
-    #[doc(hidden)]
     pub fn linked_groups(&self) -> Result<Vec<(String, String)>, FirewallError> {
         if !self.is_counting {
             return Ok(Vec::new());

@@ -70,7 +70,6 @@ pub fn reported_signal(status: ExitStatus) -> Option<i32> {
 }
 
 /// An exit status as the predicate of a sentence.
-#[doc(hidden)]
 #[must_use]
 pub fn how_it_ended(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {

@@ -19,7 +19,6 @@ use crate::disk::Disk;
 const DISTINCT_MAX: usize = 8;
 
 /// Why an exit is not a crash.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ExitClass {
@@ -32,7 +31,6 @@ pub enum ExitClass {
 }
 
 /// Exits of a node that were not crashes, and differ only in their numbers.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RecordedExit {
@@ -45,11 +43,13 @@ pub struct RecordedExit {
 }
 
 /// The exit of a process with a restart policy. Its supervisor appends it to a file, which the harness reads.
-#[doc(hidden)]
 #[derive(Debug, PartialEq, Eq)]
 pub struct SupervisedExit {
+    /// The name of the process in the system file.
     pub name: String,
+    /// Its process ID.
     pub pid: u32,
+    /// Its exit status.
     pub status: ExitStatus,
     /// Whether it may have failed to start, in which case even a crash report is only a warning.
     pub is_failed_start: bool,
@@ -64,6 +64,7 @@ impl SupervisedExit {
             && (self.is_failed_start || !death.message(&death.last_lines).is_crash_report)
     }
 
+    /// Appends it to the file.
     pub fn append_to(&self, path: &Path) -> io::Result<()> {
         let fields = (
             &self.name,
@@ -196,7 +197,6 @@ impl Death {
 
 impl NodeProcess {
     /// Sets the patterns of its expected exits, and the file of the [`SupervisedExit`]s, if it has a supervisor.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_exits(mut self, declared: Vec<Regex>, supervised: Option<PathBuf>) -> Self {
         (self.exits.declared, self.exits.supervised) = (declared, supervised.map(|path| (path, 0)));

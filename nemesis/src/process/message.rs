@@ -72,7 +72,6 @@ impl<'a> Message<'a> {
 }
 
 /// Whether the kernel ended a process for an invalid instruction or memory access, also behind a wrapper script.
-#[doc(hidden)]
 #[must_use]
 pub fn is_program_error(status: ExitStatus) -> bool {
     matches!(

@@ -59,7 +59,6 @@ use memory::{ExemptPrograms, Limit};
 use throttle::Gate;
 
 /// The environment variable that tells a supervisor that its node starts with a corrupted file, and is expected to exit.
-#[doc(hidden)]
 pub const CORRUPTED: &str = "SPLITBRAIN_CORRUPTED";
 
 /// The timeout for a signal to stop or resume a process. A thread that is waiting for a disk reacts late.

@@ -238,7 +238,6 @@ impl NodeProcesses {
     }
 
     /// The exits that were not crashes.
-    #[doc(hidden)]
     #[must_use]
     pub fn exits(&self) -> Vec<RecordedExit> {
         let of = |node| self.with(node, |process| Ok(process.exits.recorded.clone()));

@@ -154,7 +154,6 @@ impl NodeProcess {
             last_lines,
             had_no_memory,
         };
-        self.data.iter().for_each(|data| data.record_exit(&death));
         death
     }
 }

@@ -1,7 +1,7 @@
 //! The variants of `corrupt-file` that let a node run on corrupted files.
 
 use super::{FaultVariant, action_name};
-use crate::compat::AddedVariant;
+use crate::schedule::handles::AddedVariant;
 
 /// The smallest cluster that has a minority.
 pub(super) const NODES_MIN: usize = 3;

@@ -10,6 +10,7 @@ mod control;
 pub(crate) mod corruption;
 mod custom;
 mod generate;
+pub(crate) mod handles;
 mod kinds;
 mod links;
 mod mixture;
@@ -118,7 +119,6 @@ impl ScheduledFault {
     }
 
     /// The same for the leader of its scope, if it has one.
-    #[doc(hidden)]
     #[must_use]
     pub fn removes_own_leader(&self) -> bool {
         let variant = self.variant;

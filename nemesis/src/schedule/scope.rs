@@ -5,10 +5,10 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::{FaultKind, FaultVariant, action_name};
-use crate::compat::AddedVariant;
 use crate::groups::{self, NodeGroup};
 use crate::grudge::{CutShape, PartitionShape};
 use crate::node::NodeSet;
+use crate::schedule::handles::AddedVariant;
 
 /// The end of a link at which the clients are.
 const CLIENTS: &str = "clients";
@@ -147,14 +147,12 @@ impl FaultVariant {
     }
 
     /// The group among whose nodes it selects its targets, if it has a valid scope.
-    #[doc(hidden)]
     #[must_use]
     pub fn target_group(self, groups: &[NodeGroup]) -> Option<&NodeGroup> {
         Some(self.scope()?.resolve(self, groups).ok()?.0)
     }
 
     /// The same variant for the whole cluster.
-    #[doc(hidden)]
     #[must_use]
     pub fn unscoped(self) -> Self {
         match self.added() {
@@ -164,14 +162,12 @@ impl FaultVariant {
     }
 
     /// The variants of `kill` after which a node restarts without its data.
-    #[doc(hidden)]
     #[must_use]
     pub fn wipes() -> [Self; 2] {
         [NodeSet::One, NodeSet::Primaries].map(|set| AddedVariant::Wipe(set).into())
     }
 
     /// Whether it is one of [these](Self::wipes), in any scope.
-    #[doc(hidden)]
     #[must_use]
     pub fn erases_data(self) -> bool {
         matches!(self.unscoped().added(), Some(AddedVariant::Wipe(_)))
@@ -189,7 +185,6 @@ impl FaultVariant {
     ///
     /// # Errors
     /// A message with the problem and the valid choices.
-    #[doc(hidden)]
     pub fn check_scope(self, groups: &[NodeGroup]) -> Result<(), String> {
         let (Some(scope), variant) = (self.scope(), self.unscoped()) else {
             return Ok(());
@@ -243,7 +238,6 @@ impl FaultVariant {
 
 impl FaultKind {
     /// The variants that its name alone requests, in a large cluster.
-    #[doc(hidden)]
     #[must_use]
     pub fn default_variants(self) -> Vec<FaultVariant> {
         let mut variants = self.variants(usize::MAX);
@@ -262,7 +256,6 @@ impl FaultKind {
 }
 
 /// Requested faults that share a scope.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Request {

@@ -53,7 +53,6 @@ const ISOLATE_LEADER: FaultVariant = FaultVariant::Partition(PartitionShape::Iso
 const ISOLATE_ONE: FaultVariant = FaultVariant::Partition(PartitionShape::One);
 
 /// What a sequence is generated for.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct Sequence {
     /// The fault types.
@@ -76,9 +75,6 @@ pub struct Sequence {
     pub groups: Vec<NodeGroup>,
     /// The pairs of them that [communicate](crate::network::Network::linked_groups), as ascending indexes.
     pub links: BTreeSet<(usize, usize)>,
-    /// Unlike `#[non_exhaustive]`, this allows the struct update syntax in other crates.
-    #[doc(hidden)]
-    pub non_exhaustive: (),
 }
 
 impl Sequence {

@@ -328,7 +328,6 @@ impl Trigger {
     }
 
     /// The same trigger with `any` for the names of these groups, so that it can be [checked](Self::check).
-    #[doc(hidden)]
     #[must_use]
     pub fn without_groups(&self, groups: &[NodeGroup]) -> Self {
         let mut trigger = self.clone();
@@ -348,7 +347,6 @@ impl Trigger {
     ///
     /// # Errors
     /// A group without a leader.
-    #[doc(hidden)]
     pub fn check_leaders<'a>(
         &self,
         groups: &'a [NodeGroup],

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use super::control::{ActionName, HoldVariant, UpgradeVariant, action_name};
 use super::links::{DelayVariant, LinksVariant};
 use super::{CustomFault, FaultKind, Scope, corruption};
-use crate::compat::AddedVariant;
 use crate::facility::Facility;
 use crate::grudge::{CutShape, PartitionShape};
 use crate::node::NodeSet;
+use crate::schedule::handles::AddedVariant;
 
 /// A fault type together with its targets or shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

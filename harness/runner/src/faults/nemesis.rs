@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use splitbrain_nemesis::conductor::{ConductError, Conducted, Event, Hold, Step, StopRequest, conduct_paced};
+use splitbrain_nemesis::conductor::{ConductError, Conducted, Event, Hold, Step, StopRequest, conduct};
 use splitbrain_nemesis::faults::Arena;
 use splitbrain_nemesis::membership::Membership;
 use splitbrain_nemesis::process::Nodes as _;
@@ -218,7 +218,7 @@ impl Context {
                     }
                 }
             };
-            let conducted = conduct_paced(&schedule, arena, &now_ns, origin_ns, stop, &mut sink, &mut hold);
+            let conducted = conduct(&schedule, arena, &now_ns, origin_ns, stop, &mut sink, &mut hold);
             let is_whole = conducted.as_ref().is_ok_and(|it| *it == Conducted::default());
             let started = log.state().faults.len();
             let remainder = self.quiet.remainder(&schedule, stop, log);

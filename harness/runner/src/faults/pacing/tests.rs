@@ -81,7 +81,6 @@ fn conduct(options: &str, failover_ms: Option<u64>, recovery_ms: Option<u64>) ->
                 active: &active,
                 is_healed: active.is_empty(),
                 waited: Duration::from_millis(waited_ms),
-                non_exhaustive: (),
             };
             (pacer.decide(step, false, &cluster), waited_ms)
         };

@@ -1,54 +1,15 @@
-//! Adapters for released items, and the built-in fault variants that the released enum [`FaultVariant`] has no case for.
+//! The built-in fault variants that [`FaultVariant`] has no case for.
 //!
-//! That enum is exhaustive, and is part of every public schedule type. Its `Custom` case therefore carries a handle to
-//! each later variant. Only this module converts between the two.
+//! Its `Custom` case carries a handle to each of them. Only this module converts between the two.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::conductor::{ConductError, Conducted, Event, Held, Hold, StopRequest, conduct_paced};
-use crate::data::DataDirectory;
-use crate::faults::{Arena, build_added, minority_corruption, stalled_clock};
+use crate::faults::{build_added, minority_corruption, stalled_clock};
 use crate::node::NodeSet;
-use crate::process::Death;
 use crate::schedule::corruption::Corruption;
-use crate::schedule::{CustomFault, FaultKind, FaultVariant, Schedule, Scope, action_name};
+use crate::schedule::{CustomFault, FaultKind, FaultVariant, Scope, action_name};
 
-/// Like [`conduct_paced`], but calls `hold` only before it heals a fault that removes the leader.
-///
-/// # Errors
-/// As [`conduct_paced`].
-pub fn conduct_holding(
-    schedule: &Schedule,
-    arena: Arena<'_>,
-    clock: &dyn Fn() -> u64,
-    origin_ns: u64,
-    stop: &StopRequest,
-    sink: &mut dyn FnMut(Event),
-    hold: &mut dyn FnMut(Held<'_>) -> Hold,
-) -> Result<Conducted, ConductError> {
-    conduct_paced(schedule, arena, clock, origin_ns, stop, sink, &mut |step| {
-        let held = step.healed().filter(|held| held.event.removes_leader());
-        held.map_or(Hold::Release, &mut *hold)
-    })
-}
-
-impl DataDirectory {
-    /// The exits of the node since its first corruption. They are not crashes.
-    /// [`NodeProcesses::exits`](crate::process::NodeProcesses::exits) also has their classes.
-    #[must_use]
-    pub fn exits(&self) -> Vec<Death> {
-        self.exits.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    pub(crate) fn record_exit(&self, death: &Death) {
-        if self.is_corrupted() {
-            let mut exits = self.exits.lock().unwrap_or_else(PoisonError::into_inner);
-            exits.push(death.clone());
-        }
-    }
-}
-
-/// A built-in variant that was added after release 6a9949f.
+/// A built-in variant that is represented by a handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AddedVariant {
     MinorityCorruption(Corruption),
