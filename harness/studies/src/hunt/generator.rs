@@ -430,29 +430,6 @@ mod tests {
     }
 
     #[test]
-    fn released_names_still_select_their_episodes() {
-        let mut field = Field::unrestricted("etcd");
-        field.kinds.retain(|(kind, _)| *kind != FaultKind::Membership);
-        for (name, state) in [
-            ("lagging-node", "snapshot backlog catch-up"),
-            ("relayed-catch-up", "catch-up"),
-            ("interrupted-change", "action"),
-            ("mutation", ""),
-        ] {
-            let mut generator = Generator::new(1, &field);
-            let generate = |it| generator.next(it, (&field, Times::FAST), &Counts::default(), 9_000);
-            let trial = select(&[name.to_owned()], false)
-                .unwrap()
-                .into_iter()
-                .find_map(generate)
-                .unwrap();
-            assert_eq!(trial.strategy, name);
-            let first = trial.planned[0].combination.state.to_string();
-            assert!(state.split(' ').any(|it| first.starts_with(it)), "{first}");
-        }
-    }
-
-    #[test]
     fn runs_use_only_what_the_user_and_the_machine_allow() {
         for kind in [
             FaultKind::Kill,

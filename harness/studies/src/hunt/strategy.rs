@@ -1,6 +1,6 @@
 //! The strategies of a hunt, and their shares of its CPU time.
 
-use super::combinations::{Combination, State};
+use super::combinations::Combination;
 use super::crash_points;
 use super::episodes::Shape;
 use super::field::Field;
@@ -54,7 +54,7 @@ const CRASH_POINTS: Strategy = strategy(crash_points::STRATEGY, 4, Method::Crash
 const LARGE_SHARE: u32 = 8;
 
 /// The shares follow the results of `scripts/bench-branches` and `scripts/bench-hunt`.
-const ALL: [Strategy; 23] = [
+const ALL: [Strategy; 15] = [
     strategy("steps", 10, Method::Steps(|it| !it.state.needs_flood())),
     // Floods of writes cost more, so they would use up a common share.
     Strategy {
@@ -86,27 +86,6 @@ const ALL: [Strategy; 23] = [
     strategy("forgotten-lease", 1, Method::Episodes(Shape::ForgottenLease)),
     strategy("crashes", 1, Method::Crashes),
     strategy("contention", 1, Method::Contention),
-    // These names were released for strategies of their own.
-    strategy(
-        "interrupted-change",
-        0,
-        Method::Steps(|it| matches!(it.state, State::Change(_))),
-    ),
-    strategy("reelected-leader", 0, Method::Episodes(Shape::LateMessage)),
-    strategy("mutation", 0, Method::Steps(|_| true)),
-    strategy(
-        "lagging-node",
-        0,
-        Method::Steps(|it| matches!(it.state, State::Snapshot | State::Backlog | State::CatchUp)),
-    ),
-    strategy(
-        "relayed-catch-up",
-        0,
-        Method::Steps(|it| it.state == State::CatchUp),
-    ),
-    strategy("chain", 0, Method::Steps(|_| true)),
-    strategy("chain", 0, Method::Bursts),
-    strategy("pairs", 0, Method::Steps(|_| true)),
 ];
 
 impl Strategy {
@@ -138,7 +117,7 @@ pub(super) fn select(wanted: &[String], only_crash_points: bool) -> Result<Vec<S
         return Ok(vec![CRASH_POINTS]);
     }
     if wanted.is_empty() {
-        return Ok(ALL.into_iter().filter(|it| it.share > 0).collect());
+        return Ok(ALL.into());
     }
     let mut known = Vec::from(ALL.map(|it| it.name));
     known.retain(|name| *name != CRASH_POINTS.name);

@@ -172,14 +172,14 @@ fn what_makes_no_sense_is_refused() {
 #[test]
 fn a_hunt_whose_strategy_was_impossible_is_not_stored_as_a_pass() {
     let store = tempfile::tempdir().unwrap();
-    let args = "zab --strategy=reelected-leader --nemesis=pause --no-simulator --jobs=1 --budget=1s";
+    let args = "zab --strategy=late-message --nemesis=pause --no-simulator --jobs=1 --budget=1s";
     let (code, text, _) = hunt(store.path(), &Vec::from_iter(args.split(' ')));
     assert_eq!(code, Some(2), "{text}");
     support::assert_contains(
         &text,
         &[
             r#""name":"unfinished""#,
-            "no run tested the strategy reelected-leader",
+            "no run tested the strategy late-message",
         ],
     );
 }
