@@ -4,8 +4,8 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use splitbrain_reports::results::Results;
-use splitbrain_studies::program::{command_of, stored};
+use splitbrain_reports::results::RunResults;
+use splitbrain_studies::{command_of, run_once};
 
 use crate::failure::Failure;
 
@@ -25,8 +25,8 @@ pub struct Run(Command);
 /// A run that has ended.
 #[derive(Debug)]
 pub struct Finished {
-    /// The content of its `results.json`.
-    pub results: Results,
+    /// The content of its `results.json`, with the findings, gaps and limits in `assessment`.
+    pub results: RunResults,
     /// Its directory, with the history and the report.
     pub directory: PathBuf,
 }
@@ -56,10 +56,10 @@ impl Run {
     /// If the program cannot be started or reports no results, as with an invalid option. The message includes its output.
     pub fn execute(mut self) -> Result<Finished, Failure> {
         let what = format!("`{} run`", self.0.get_program().display());
-        let run = stored(&mut self.0, &what)?;
+        let run = run_once(&mut self.0, &what)?;
         Ok(Finished {
             results: run.results,
-            directory: run.folder,
+            directory: run.directory,
         })
     }
 }

@@ -8,7 +8,7 @@ mod sample_campaign;
 use std::error::Error;
 use std::{env, fs};
 
-use splitbrain_reports::campaign::campaign_page;
+use sample_campaign::campaign_page;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut arguments = env::args().skip(1);

@@ -9,7 +9,8 @@ use std::error::Error;
 use std::path::PathBuf;
 use std::{env, fs};
 
-use splitbrain_reports::{plots, run_page};
+use sample_run::run_page;
+use splitbrain_reports::plot_run;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut arguments = env::args().skip(1);
@@ -28,7 +29,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     fs::create_dir_all(folder.join("plots"))?;
     fs::write(folder.join("report.html"), run_page(&run.report()))?;
-    for plot in plots(&run.report()) {
+    for plot in plot_run(&run.report()) {
         fs::write(folder.join("plots").join(format!("{}.svg", plot.name)), plot.svg)?;
     }
     Ok(())

@@ -291,7 +291,6 @@ impl Finding {
     }
 
     /// The sentences that follow its summary.
-    #[doc(hidden)]
     #[must_use]
     pub fn details(&self) -> Vec<String> {
         [self.evidence.as_slice(), &self.known_bugs].concat()

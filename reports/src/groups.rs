@@ -39,7 +39,6 @@ impl RunResults {
     }
 
     /// A list of nodes with their groups: `n1 (app)`, `app (n1, n2)` for a whole group. Without groups, it has only the nodes.
-    #[doc(hidden)]
     #[must_use]
     pub fn node_names(&self, nodes: &[String]) -> String {
         let name = |nodes: &[String]| match (self.group_of(&nodes[0]), nodes.join(", ")) {
@@ -52,7 +51,6 @@ impl RunResults {
     }
 
     /// The number of initial nodes, including those that are exempt from faults.
-    #[doc(hidden)]
     #[must_use]
     pub fn node_count(&self) -> usize {
         self.nodes
@@ -61,7 +59,6 @@ impl RunResults {
     }
 
     /// The size of each group, as in `3 app, 1 db`; `None` for a cluster of one group.
-    #[doc(hidden)]
     #[must_use]
     pub fn group_sizes(&self) -> Option<String> {
         let sizes = self

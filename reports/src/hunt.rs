@@ -10,35 +10,50 @@ use crate::results::RunVerdict;
 
 /// A hunt that has ended.
 pub struct Hunt<'a> {
+    /// The system or mutant.
     pub subject: &'a str,
+    /// The seed.
     pub seed: u64,
+    /// The verdict.
     pub verdict: RunVerdict,
     /// The numbers of runs, faults and operations, as a phrase.
     pub tried: String,
+    /// What all runs observed.
     pub assessment: &'a Assessment,
+    /// The bugs that it found.
     pub bugs: Vec<Bug>,
     /// What was not tested, in sentences.
     pub omissions: Vec<String>,
+    /// Which faults followed which events.
     pub grid: Grid,
+    /// The strategies that had a run.
     pub strategies: Vec<Strategy>,
 }
 
+/// A bug that a hunt found.
 pub struct Bug {
+    /// Its symptom.
     pub title: String,
+    /// Its explanation.
     pub reason: String,
     /// The path of its run's report, relative to the hunt's.
     pub report: Option<String>,
+    /// The command that reproduces it.
     pub command: String,
 }
 
 /// The observed events against the types of fault that followed them.
 #[derive(Default)]
 pub struct Grid {
+    /// The types of fault, one for each column.
     pub faults: Vec<String>,
+    /// One row for each event.
     pub rows: Vec<Row>,
 }
 
+/// An event in a [`Grid`].
 pub struct Row {
+    /// Its description.
     pub event: String,
     /// The number of runs that had it.
     pub runs: u64,
@@ -46,11 +61,17 @@ pub struct Row {
     pub followed: Vec<u64>,
 }
 
+/// The totals of a search strategy.
 pub struct Strategy {
+    /// Its name.
     pub name: String,
+    /// The number of its runs.
     pub runs: u64,
+    /// Those in which its faults took effect.
     pub effective_runs: u64,
+    /// The number of injected faults.
     pub faults: u64,
+    /// The time that it used.
     pub seconds: f64,
 }
 

@@ -15,15 +15,14 @@ pub mod build;
 pub mod campaign;
 pub mod check;
 pub mod comparison;
-mod compat;
 mod counterexample;
 pub mod event_log;
 mod faults;
 mod format;
 mod groups;
-#[doc(hidden)]
 pub mod hunt;
 pub mod messages;
+pub mod migrate;
 mod nemesis_event;
 mod page;
 mod plots;
@@ -34,7 +33,6 @@ pub mod store;
 mod timeline;
 
 pub use check::check_page;
-pub use compat::{RunReport, plots, run_page, run_page_with};
 pub use page::render_run;
 pub use plots::{Plot, plot_run};
 pub use report::{ReadStaleness, RunData, sample_step};

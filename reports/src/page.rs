@@ -52,7 +52,7 @@ pub fn render_run(report: &RunData<'_>, cause: &Cause, log: &Excerpt) -> String 
             .iter()
             .map(|fault| FaultRow::new(fault, results, span))
             .collect(),
-        scheduled: scheduled(results),
+        scheduled: results.faults_scheduled,
         proven: proven(results),
     };
     page.render().expect("rendering into a String cannot fail")
@@ -115,11 +115,6 @@ struct EndedPage<'a> {
     verdict: Badge,
     mutant: &'a str,
     facts: Vec<Fact>,
-}
-
-/// The faults of the schedule; of an older run, whose results did not say, those that were injected.
-fn scheduled(results: &RunResults) -> usize {
-    results.faults_scheduled.max(results.faults.len())
 }
 
 fn proven(results: &RunResults) -> usize {
@@ -262,7 +257,7 @@ fn facts(results: &RunResults) -> Vec<Fact> {
         fact(
             "Faults",
             count(results.faults.len() as u64),
-            match (scheduled(results), proven(results)) {
+            match (results.faults_scheduled, proven(results)) {
                 (0, _) => "none scheduled".into(),
                 (all, proven) if all == proven => "all took effect".into(),
                 (all, proven) => format!("{proven} of {all} scheduled faults verified to have taken effect"),

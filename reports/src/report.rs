@@ -55,9 +55,6 @@ pub struct RunData<'a> {
     pub logs: &'a [String],
     /// The page of the campaign that the run belongs to, relative to this one.
     pub dashboard: Option<&'a str>,
-    /// Unlike `#[non_exhaustive]`, this allows the struct update syntax in other crates.
-    #[doc(hidden)]
-    pub non_exhaustive: (),
 }
 
 impl<'a> RunData<'a> {
@@ -65,7 +62,7 @@ impl<'a> RunData<'a> {
         self.dashboard.map(crate::page::href)
     }
 
-    /// A run without any other data. Use it with the struct update syntax, because releases add fields.
+    /// A run without any other data.
     #[must_use]
     pub fn new(results: &'a RunResults, history: &'a History) -> Self {
         Self {
@@ -82,7 +79,6 @@ impl<'a> RunData<'a> {
             configuration: &[],
             logs: &[],
             dashboard: None,
-            non_exhaustive: (),
         }
     }
 }

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::assertions::{Assertion, SATISFIED};
 use crate::assessment::Assessment;
-pub use crate::compat::{Fault, Results};
 use crate::messages::MessageStats;
 pub use crate::nemesis_event::NemesisEvent;
 
@@ -136,6 +135,9 @@ pub struct Claim {
     pub verdict: ClaimVerdict,
     /// Why, in a sentence.
     pub reason: String,
+    /// Whether the verdict is unknown only because too few operations were checked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_operations: bool,
     /// The kind of violation where it is broken, as `check` names it: `stale-read`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anomaly: Option<String>,
@@ -200,10 +202,6 @@ pub struct FaultRecord {
     /// What a power failure did to the disks, as nodes and sentences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data_losses: Vec<(String, String)>,
-    /// Unlike `#[non_exhaustive]`, this allows the struct update syntax in other crates.
-    #[doc(hidden)]
-    #[serde(skip)]
-    pub non_exhaustive: (),
 }
 
 impl FaultRecord {
@@ -370,7 +368,7 @@ impl CounterexampleOp {
     }
 }
 
-/// The content of `results.json`. Construct it with `..Default::default()`, because releases add fields.
+/// The content of `results.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RunResults {
     /// The verdict.
@@ -389,7 +387,7 @@ pub struct RunResults {
     /// The version that its program says it is, of a system that is not a part of this program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_version: Option<String>,
-    /// The build that was tested. Releases up to ee5fc29 did not record it.
+    /// The build that was tested, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<crate::build::Build>,
     /// The system's word for the number by which it counts its leaders: `term` or `epoch`.
@@ -483,13 +481,9 @@ pub struct RunResults {
     /// Whether the remaining faults were skipped, because a node did not serve again in time for a trigger with `each`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub abandoned_schedule: bool,
-    /// The [revision](Self::REVISION) of the file. It is 0 up to release ee5fc29.
+    /// The [revision](Self::REVISION) of the file.
     #[serde(default)]
     pub revision: u32,
-    /// Unlike `#[non_exhaustive]`, this allows the struct update syntax in other crates.
-    #[doc(hidden)]
-    #[serde(skip)]
-    pub non_exhaustive: (),
 }
 
 /// A condition for a pass: a run that does not meet it could not have found the violations that it was meant to find.
@@ -555,12 +549,12 @@ impl RunResults {
     /// The revision that this release writes. A revision only adds fields.
     pub const REVISION: u32 = 2;
 
-    /// Parses the `results.json` of any release, and derives the fields that an earlier revision lacks.
+    /// Parses `results.json`.
     ///
     /// # Errors
     /// If the text is not such a file.
     pub fn from_json(text: &str) -> serde_json::Result<Self> {
-        serde_json::from_str(text).map(crate::compat::upgrade)
+        serde_json::from_str(text).map(crate::migrate::results)
     }
 
     /// The claims about the history and the cluster: all but those that stand for [`assertions`](Self::assertions).
@@ -584,11 +578,11 @@ impl RunResults {
         }
     }
 
-    /// The error of the tested system that prevented a verdict. Released versions recorded only the nodes that crashed.
+    /// The error of the tested system that prevented a verdict.
     #[must_use]
     pub fn error_of_system(&self) -> Option<SystemError> {
-        let crash = (!self.ended.is_empty()).then_some(SystemError::Crash);
-        (self.system_error.or(crash)).filter(|_| self.verdict == RunVerdict::HarnessError)
+        self.system_error
+            .filter(|_| self.verdict == RunVerdict::HarnessError)
     }
 
     /// Whether there is no verdict because of an error of the tested system, not of the harness or the host.

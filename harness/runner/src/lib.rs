@@ -25,7 +25,6 @@
 pub mod build;
 pub mod check;
 mod cluster;
-mod compat;
 pub mod config;
 pub mod exit;
 pub mod failure;
@@ -50,6 +49,3 @@ use splitbrain_workloads::units;
 
 pub use cluster::external::heal;
 pub use cluster::supervisor::supervise;
-pub use compat::*;
-
-pub use encoded::OVERLOADED;

@@ -79,7 +79,7 @@ pub struct SimulateOptions {
     pub read_mode: Vec<String>,
     /// Check all reads against this consistency model or isolation level (see `list models`) [default: the claim of
     /// each read mode]
-    #[arg(long = "consistency", visible_alias = "claim", value_name = "MODEL")]
+    #[arg(long = "consistency", value_name = "MODEL")]
     pub claim: Option<String>,
     /// Approximate number of requests per second of virtual time [default: 300]
     #[arg(long, value_name = "N")]
@@ -92,7 +92,7 @@ pub struct SimulateOptions {
     #[arg(long, conflicts_with = "trace")]
     pub guided: bool,
     /// Number of seeds to run in parallel [default: one per core]
-    #[arg(long = "jobs", visible_alias = "threads", value_name = "N")]
+    #[arg(long = "jobs", value_name = "N")]
     pub threads: Option<usize>,
     /// Continue after the first failing seed and count all failures
     #[arg(long)]
@@ -254,7 +254,7 @@ impl SimulateOptions {
     fn wanted(&self, simulated: SimulatedSystem) -> Result<Wanted> {
         let system = simulated.system;
         if let Some(observers) = self.observers.filter(|observers| *observers > 0) {
-            if !system.has_observers() {
+            if !system.properties().has_observers {
                 return Err(Failure::Usage(format!(
                     "contradiction: {} does not support observers; omit --observers",
                     system.name()

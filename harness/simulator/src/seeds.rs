@@ -256,7 +256,7 @@ impl Campaign {
 
     /// How many of so many nodes lie, if any do.
     fn traitors(&self, nodes: u16) -> u16 {
-        let borne = self.system.system.byzantine_nodes_max(nodes.into());
+        let borne = (self.system.system.properties().byzantine_nodes_max)(nodes.into());
         let usual = u16::try_from(borne).unwrap_or(u16::MAX).max(1);
         self.wanted.traitors.unwrap_or(usual)
     }

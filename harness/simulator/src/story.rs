@@ -51,7 +51,7 @@ fn events(stage: &Stage<'_>, scene: &Scene, played: &Played) -> Vec<Told> {
     };
     let nodes = names((1..=scene.nodes + scene.observers).map(NodeId));
     let mut events = vec![told(0, nodes, "start".to_owned())];
-    let era = stage.campaign.system.system.era();
+    let era = stage.campaign.system.system.properties().era;
     let led = outcome.led.iter();
     events.extend(led.map(|led| {
         told(

@@ -76,7 +76,7 @@ impl Wanted {
     pub(super) fn sizes(&self, system: &dyn System) -> Vec<u16> {
         let usual = system.properties().simulated_voters;
         let liars = usize::from(self.traitors.unwrap_or(0));
-        let bears = |nodes: &u16| system.byzantine_nodes_max(usize::from(*nodes)) >= liars;
+        let bears = |nodes: &u16| (system.properties().byzantine_nodes_max)(usize::from(*nodes)) >= liars;
         let large: Vec<u16> = usual.iter().copied().filter(bears).collect();
         if !large.is_empty() {
             return large;
@@ -119,7 +119,7 @@ impl Workbench {
         let sizes = wanted.sizes(system);
         let nodes = wanted.nodes.unwrap_or(sizes[pick(sizes.len())]);
         let mut observers = 0;
-        if system.has_observers() {
+        if system.properties().has_observers {
             observers = wanted.observers.unwrap_or(OBSERVERS[pick(OBSERVERS.len())]);
         }
         let moves = system.has_sessions() && pick(MOVES_ONE_IN) == 0;

@@ -278,10 +278,13 @@ fn models() -> Listing {
 }
 
 fn mutants() -> Listing {
-    let all = registry()
-        .systems()
-        .iter()
-        .flat_map(|system| system.mutants().iter().map(move |mutant| (system, mutant)));
+    let all = registry().systems().iter().flat_map(|system| {
+        system
+            .properties()
+            .mutants
+            .iter()
+            .map(move |mutant| (system, mutant))
+    });
     let rows = all.map(|(system, mutant)| {
         row(&[
             &format!("{}/{}", system.name(), mutant.name),
@@ -304,12 +307,8 @@ fn seen_by(mutant: &MutantInfo) -> String {
     };
     let nemesis = (mutant.nemesis != "none").then(|| format!("--nemesis={}", mutant.nemesis));
     // The others only let it show sooner.
-    let is_needed = |arg: &&&str| arg.starts_with("--workload=") || arg.starts_with("--claim=");
-    let needed = mutant
-        .args
-        .iter()
-        .filter(is_needed)
-        .map(|arg| arg.replace("--claim=", "--consistency="));
+    let is_needed = |arg: &&&str| arg.starts_with("--workload=") || arg.starts_with("--consistency=");
+    let needed = mutant.args.iter().filter(is_needed).map(|arg| (*arg).to_owned());
     let words: Vec<String> = [command.to_owned()]
         .into_iter()
         .chain(needed)

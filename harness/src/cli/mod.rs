@@ -456,26 +456,21 @@ mod tests {
     }
 
     #[test]
-    fn released_option_names_are_aliases_of_the_current_ones() {
-        for (command, current, released) in [
-            ("run", "--consistency=x --coverage", "--claim=x --sights"),
-            ("hunt", "--budget=1m --no-shrink", "--time-limit=1m --whole"),
+    fn an_alias_selects_the_same_option() {
+        for (command, name, alias) in [
+            ("hunt", "--budget=1m", "--time-limit=1m"),
             (
                 "compare",
-                "--runs=2 --system=a --read-mode=b",
-                "--repeat=2 --systems=a --read-modes=b",
+                "--system=a --read-mode=b",
+                "--systems=a --read-modes=b",
             ),
-            ("check f", "--consistency=x --jobs=2", "--claim=x --threads=2"),
-            ("repro r", "--runs=2", "--times=2"),
-            ("shrink r", "--runs=2 --budget=1m", "--times=2 --time-limit=1m"),
-            ("simulate", "--consistency=x --jobs=2", "--claim=x --threads=2"),
-            ("mutants", "--mutant=x", "--only=x"),
+            ("shrink r", "--budget=1m", "--time-limit=1m"),
         ] {
             let parse = |options: &str| {
                 let line = format!("splitbrain {command} {options}");
                 format!("{:?}", Cli::try_parse_from(line.split(' ')).unwrap())
             };
-            assert_eq!(parse(current), parse(released));
+            assert_eq!(parse(name), parse(alias));
         }
     }
 }

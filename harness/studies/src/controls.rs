@@ -7,7 +7,6 @@ use serde::Serialize;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
-pub use crate::compat::options::run;
 use crate::config::control::{self, Control};
 use crate::config::{self, SUITE};
 use crate::executor::{Stored, retention, run_alone, test_command};

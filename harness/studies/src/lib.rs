@@ -24,7 +24,6 @@ mod bugs;
 mod calibrate;
 pub mod campaign;
 pub mod compare;
-mod compat;
 pub mod controls;
 mod executor;
 pub mod hunt;
@@ -37,7 +36,8 @@ mod samples;
 pub mod serve;
 pub mod shrink;
 
-pub use compat::program;
+pub use executor::child::{Stored, command_of};
+pub use executor::run_once;
 pub use splitbrain_simulator as simulate;
 
 use splitbrain_runner::config::{catalog, claims, options, rerun, schedule_file, test_file, time_scale};

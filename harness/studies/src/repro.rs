@@ -34,7 +34,7 @@ pub struct ReproOptions {
     /// Directory of the run, such as store/latest
     run: PathBuf,
     /// Number of runs
-    #[arg(long = "runs", visible_alias = "times", value_name = "N", default_value_t = 5)]
+    #[arg(long = "runs", value_name = "N", default_value_t = 5)]
     times: u32,
     /// Target the same nodes as the original run, regardless of their current roles
     #[arg(long)]

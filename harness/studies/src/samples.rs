@@ -41,6 +41,7 @@ pub(crate) fn run(findings: &[Finding]) -> RunResults {
         read_mode: finding.subject.clone(),
         claim: finding.rule.clone(),
         claim_overridden: false,
+        lacks_operations: false,
         promise: String::new(),
         verdict: ClaimVerdict::Invalid,
         reason: finding.summary.clone(),

@@ -65,7 +65,7 @@ fn unknown_names_list_the_known_ones() {
             ],
         ),
         (
-            &["run", "--claim", "linear"],
+            &["run", "--consistency", "linear"],
             &[
                 "unknown consistency model `linear`",
                 "did you mean `linearizable`",

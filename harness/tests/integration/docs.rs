@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use splitbrain::cli::Cli;
 use splitbrain_studies::campaign::file::CampaignFile;
-use splitbrain_systems::{SCHEMA, SystemFile};
+use splitbrain_systems::{SCHEMA, SystemSpec};
 
 /// The project's own folder.
 fn root() -> PathBuf {
@@ -381,7 +381,7 @@ fn the_system_file_reference_and_the_schema_list_exactly_the_accepted_keys() {
             json!({"read-mode": [{"unknown": 0}]}),
         ),
     ] {
-        let error = SystemFile::parse(&toml::to_string(&file).unwrap()).unwrap_err();
+        let error = SystemSpec::parse(&toml::to_string(&file).unwrap()).unwrap_err();
         let accepted = expected_keys(&error.to_string());
         assert_eq!(documented_keys("system-file.md", heading), accepted, "{heading}");
         assert_eq!(schema_keys(&schema, pointer), accepted, "{heading}");
@@ -400,7 +400,7 @@ fn schema_keys(schema: &Value, pointer: &str) -> BTreeSet<String> {
 #[test]
 fn the_driver_reference_and_the_schema_have_every_setting() {
     let (workspace, mut accepted) = (support::Workspace::new(), BTreeSet::new());
-    for driver in splitbrain::drivers::DRIVERS {
+    for driver in splitbrain_drivers::DRIVERS {
         let client = format!("client = {{ driver = '{}', unknown = 0 }}", driver.name());
         workspace.write("mine.toml", &format!("name = 'mine'\ncommand = ['x']\n{client}"));
         accepted.extend(expected_keys(&workspace.expect("run mine.toml", 2)));

@@ -12,7 +12,7 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
-use splitbrain_reports::results::{Results, RunVerdict};
+use splitbrain_reports::results::{RunResults, RunVerdict};
 use tempfile::TempDir;
 
 use crate::support::{self, said};
@@ -415,9 +415,9 @@ fn made_up_run(folder: &Path, name: &str, verdict: Option<RunVerdict>, shrunk_fr
     });
     fs::write(folder.join("test.json"), test.to_string()).unwrap();
     if let Some(verdict) = verdict {
-        let results = Results {
+        let results = RunResults {
             verdict,
-            ..Results::default()
+            ..RunResults::default()
         };
         fs::write(
             folder.join("results.json"),

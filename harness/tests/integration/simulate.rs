@@ -86,7 +86,12 @@ fn planted_bugs_are_caught() {
     ];
     for (name, mutants) in WIDE {
         let system = systems().iter().find(|system| system.name() == name).unwrap();
-        let planted: Vec<_> = system.mutants().iter().map(|mutant| mutant.name).collect();
+        let planted: Vec<_> = system
+            .properties()
+            .mutants
+            .iter()
+            .map(|mutant| mutant.name)
+            .collect();
         for mutant in mutants {
             assert!(planted.contains(mutant), "{name}/{mutant} is no mutant any more");
             let finding = hunt_in(name, Some(*mutant), 0..300);
@@ -101,7 +106,7 @@ fn planted_bugs_are_caught() {
 fn every_workload_detects_its_mutant() {
     let raft = systems().iter().find(|system| system.name() == "raft").unwrap();
     let mut count = 0;
-    for mutant in raft.mutants() {
+    for mutant in raft.properties().mutants {
         if mutant.args.iter().any(|arg| arg.starts_with("--workload")) {
             simulate(
                 &format!(

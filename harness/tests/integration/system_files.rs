@@ -1,8 +1,8 @@
 //! System files that are rejected before anything starts, and those that `init` writes.
 
-use splitbrain::drivers::DRIVERS;
+use splitbrain_drivers::DRIVERS;
 use splitbrain_runner::config::catalog;
-use splitbrain_systems::{CATALOG, Definition, STARTERS, SystemFile};
+use splitbrain_systems::{CATALOG, STARTERS, SystemSpec};
 
 use crate::support::{Workspace, assert_contains};
 
@@ -141,8 +141,8 @@ fn init_writes_a_valid_file_for_every_driver_and_catalog_system() {
         }
         let system = catalog::system(workspace.path(&file).to_str().unwrap()).unwrap();
         // A stored copy describes the same system.
-        let stored = system.definition().unwrap();
-        assert_eq!(&Definition::parse(&stored.to_toml()).unwrap(), stored);
+        let stored = system.spec().unwrap();
+        assert_eq!(&SystemSpec::parse(&stored.to_toml()).unwrap(), stored);
         assert!(workspace.path(&format!("{name}/system.schema.json")).exists());
     }
     assert_contains(
@@ -169,7 +169,7 @@ fn catalog_files_are_short_and_listed() {
         assert_contains(&listed, &[&format!("\"{name}\"")]);
     }
     let versioned = catalog::system("mongodb@8.0.23").unwrap();
-    let stored = SystemFile::parse(&versioned.properties().file.unwrap().to_toml()).unwrap();
+    let stored = SystemSpec::parse(&versioned.spec().unwrap().to_toml()).unwrap();
     assert_eq!(
         (versioned.name(), &*stored.install.unwrap().version),
         ("mongodb@8.0.23", "8.0.23")

@@ -55,7 +55,6 @@ impl Arrivals {
     }
 
     /// The next arrival. The one after it follows as if the rate were `rate`.
-    #[doc(hidden)]
     pub fn next_at(&mut self, rate: f64) -> u64 {
         self.advance(NS_PER_SECOND / rate)
     }

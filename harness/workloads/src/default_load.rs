@@ -40,7 +40,6 @@ const PENDING_MAX: usize = 64;
 ///
 /// # Panics
 /// Its operations panic if all weights are 0.
-#[doc(hidden)]
 #[must_use]
 pub fn default_load(weights: Weights, seed: u64) -> Box<dyn OpGenerator> {
     Box::new(DefaultLoad {

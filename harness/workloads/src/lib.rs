@@ -22,7 +22,6 @@ pub mod checker;
 mod default_load;
 mod mix;
 mod model;
-#[doc(hidden)]
 pub mod observations;
 pub mod ops;
 mod placement;
@@ -34,7 +33,7 @@ pub use arrivals::{Arrivals, Spacing};
 pub use default_load::default_load;
 pub use mix::{KeyDistribution, Mix, MixError, Weights};
 pub use model::Model;
-pub use ops::{OpGenerator, Operations, Ops};
+pub use ops::{OpGenerator, Ops};
 pub use placement::{Layout, Placement};
 pub use random::{Random, mix_seed};
 pub use register::Register;
@@ -89,7 +88,7 @@ pub struct Workload {
     /// Its default mix.
     pub mix: fn() -> Mix,
     /// Its operations, or `None` for the register workload.
-    pub ops: Option<&'static Operations>,
+    pub ops: Option<&'static Ops>,
     /// A built-in workload whose requests it sends. Every system that serves that workload serves this one too.
     pub requests_of: Option<&'static str>,
     /// Whether it fails on correct systems by design. `hunt` runs it only if asked to.
@@ -226,7 +225,7 @@ const fn workload(
     name: &'static str,
     about: &'static str,
     maelstrom: Option<&'static str>,
-    ops: &'static Operations,
+    ops: &'static Ops,
 ) -> Workload {
     Workload {
         maelstrom,
@@ -237,7 +236,7 @@ const fn workload(
 impl Workload {
     /// A workload with these operations, on a few keys.
     #[must_use]
-    pub const fn new(name: &'static str, about: &'static str, ops: &'static Operations) -> Self {
+    pub const fn new(name: &'static str, about: &'static str, ops: &'static Ops) -> Self {
         Self {
             name,
             about,
@@ -247,13 +246,6 @@ impl Workload {
             requests_of: None,
             is_unsafe: false,
         }
-    }
-
-    /// The built-in workload of this name.
-    #[deprecated = "search `WORKLOADS` with `is_named`"]
-    #[must_use]
-    pub fn named(name: &str) -> Option<&'static Self> {
-        WORKLOADS.iter().find(|workload| workload.is_named(name))
     }
 
     /// Whether this is its name, or Maelstrom's name for it.

@@ -157,16 +157,6 @@ impl Model {
         self.is_one_of(&[BuiltIn::LeasedLock, BuiltIn::LeaseExpiry])
     }
 
-    /// Removes the requested lease durations from the calls, because they are meaningless once clocks have been skewed.
-    pub fn ignore_durations(self, calls: &mut [Call]) {
-        if self.has_leases() {
-            let leases = calls
-                .iter_mut()
-                .filter(|call| matches!(&*call.f, "acquire" | "grant"));
-            leases.for_each(|call| call.argument = Datum::Nil);
-        }
-    }
-
     /// Whether a call returned a result that could have been wrong.
     #[must_use]
     pub fn observes(self, call: &Call) -> bool {

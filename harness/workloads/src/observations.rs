@@ -6,10 +6,15 @@ use splitbrain_checker::model::BuiltIn;
 
 /// An operation of a stored history, with the value of its completion.
 pub struct Completion<'a> {
+    /// The name of the operation.
     pub f: &'a str,
+    /// The value of its completion.
     pub value: &'a Value,
+    /// Its outcome.
     pub outcome: Outcome,
+    /// When it was invoked.
     pub start_ns: u64,
+    /// When it completed.
     pub end_ns: u64,
 }
 
@@ -18,9 +23,11 @@ pub type Observer = Box<dyn Fn(&Completion<'_>) -> Option<bool>>;
 
 /// The data that went wrong.
 pub struct Subject {
-    /// What a right and a wrong observation show, as clauses.
+    /// What a right observation shows, as a clause.
     pub right: String,
+    /// What a wrong one shows.
     pub wrong: String,
+    /// Classifies each operation.
     pub observer: Observer,
 }
 

@@ -43,7 +43,7 @@ pub struct Gate {
 pub struct Bug {
     /// Its ID.
     pub id: String,
-    /// `new`, `regressed`, `open`, `not seen`, `fixed`, `closed`, `quiet`, or `found` if no other night is known.
+    /// `new`, `regressed`, `open`, `not seen`, `fixed`, `closed`, or `found` if no other night is known.
     pub state: &'static str,
     /// Its system, faults and symptom.
     pub headline: String,
@@ -76,7 +76,7 @@ impl Bug {
     pub(super) fn class(&self) -> &'static str {
         match self.state {
             "new" | "regressed" => self.state,
-            "fixed" | "closed" | "quiet" | "not seen" => "quiet",
+            "fixed" | "closed" | "not seen" => "quiet",
             _ => "ongoing",
         }
     }

@@ -11,5 +11,4 @@ pub use dashboard::{Bug, Dashboard, Gate};
 pub use page::NIGHTS_MAX;
 pub use results::{Campaign, Failure, FailureState, Kept, Night, Shape, State, Unit};
 
-pub use crate::compat::campaign_page;
 pub(crate) use nights::NightFigures;

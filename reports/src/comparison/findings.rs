@@ -2,9 +2,9 @@
 
 use splitbrain_checker::consistency::Consistency;
 
-use super::detailed::DetailedComparison;
 use super::isolation::Minority;
 use super::overall::Mode;
+use super::results::Comparison;
 use super::scenarios::{Outcome, Scenario};
 use super::summary::{Sentence, names};
 
@@ -42,7 +42,7 @@ impl Behavior {
 }
 
 /// One sentence for each group of read modes that behaved alike. The claims of all `modes` held.
-pub(super) fn sentences(comparison: &DetailedComparison, modes: &[&Mode<'_>]) -> Vec<Sentence> {
+pub(super) fn sentences(comparison: &Comparison, modes: &[&Mode<'_>]) -> Vec<Sentence> {
     let mut groups: Vec<(Behavior, Vec<&Mode<'_>>)> = Vec::new();
     for mode in modes {
         let behavior = behavior(comparison, mode);
@@ -92,7 +92,7 @@ fn in_a_minority(modes: &[&Mode<'_>]) -> Vec<Sentence> {
 }
 
 /// How a read mode behaved.
-fn behavior(comparison: &DetailedComparison, mode: &Mode<'_>) -> Behavior {
+fn behavior(comparison: &Comparison, mode: &Mode<'_>) -> Behavior {
     let anomalies: Vec<_> = comparison
         .cells(mode.contestant, mode.read_mode)
         .filter(|(_, cell)| cell.refuted.is_some())

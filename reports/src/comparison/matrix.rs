@@ -3,8 +3,8 @@
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::counterexample::AnomalyClass;
 
-use super::detailed::DetailedComparison;
 use super::overall::Mode;
+use super::results::Comparison;
 use super::scenarios::{Cell, Outcome};
 use crate::counterexample::{self, Shows};
 use crate::page::href;
@@ -33,11 +33,7 @@ pub(super) struct CounterexampleView {
 }
 
 /// The cells of the read mode in this `row`, one for each scenario.
-pub(super) fn cells<'a>(
-    comparison: &'a DetailedComparison,
-    row: usize,
-    mode: &Mode<'_>,
-) -> Vec<CellView<'a>> {
+pub(super) fn cells<'a>(comparison: &'a Comparison, row: usize, mode: &Mode<'_>) -> Vec<CellView<'a>> {
     let view = |(column, (scenario, cell)): (usize, (&'a super::Scenario, &'a Cell))| {
         CellView::new(
             &scenario.title,

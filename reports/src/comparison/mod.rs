@@ -1,7 +1,6 @@
 //! Comparisons: systems and read modes side by side, under the same load and the same faults.
 
 mod cap;
-mod detailed;
 mod findings;
 mod isolation;
 mod matrix;
@@ -11,11 +10,10 @@ mod results;
 mod scenarios;
 mod summary;
 
-pub use detailed::{DetailedComparison, RowDetails};
 pub use isolation::Isolation;
 pub use matrix::model_held;
 pub use overall::{Mode, modes};
-pub use page::{comparison_page, detailed_comparison_page};
+pub use page::comparison_page;
 pub use results::{
     AroundCut, Availability, Comparison, Contestant, Example, Row, Run, SLOT_MS, SLOTS_MIN, Setting, Slots,
     Updates,

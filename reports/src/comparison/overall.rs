@@ -2,8 +2,8 @@
 
 use splitbrain_checker::consistency::Consistency;
 
-use super::detailed::{DetailedComparison, RowDetails};
 use super::isolation::{Isolation, Minority};
+use super::results::Comparison;
 use super::results::{Row, SLOTS_MIN, Slots};
 use super::scenarios::{Outcome, Scenario};
 use crate::read_cost::{ReadCost, Role};
@@ -49,13 +49,13 @@ pub struct Mode<'a> {
 }
 
 impl<'a> Mode<'a> {
-    fn new(comparison: &'a DetailedComparison, row: &'a Row, details: &RowDetails) -> Self {
+    fn new(comparison: &'a Comparison, row: &'a Row) -> Self {
         let median = row.read_latency_ms.p50;
         let cells = comparison.scenarios.iter().flat_map(|it| &it.cells);
         let mut cells = cells.filter(|it| it.contestant == row.contestant && it.read_mode == row.read_mode);
         let isolated = cells.clone().find(|it| !it.isolations.is_empty());
         Self {
-            trusts_clocks: details.trusts_clocks
+            trusts_clocks: row.trusts_clocks
                 || cells.clone().any(|it| it.outcome == Outcome::AssumptionBroken),
             has_long_partition: comparison
                 .scenarios
@@ -65,7 +65,7 @@ impl<'a> Mode<'a> {
             costs: cells.find(|it| !it.costs.is_empty()).map_or(&[], |it| &it.costs),
             isolations: isolated.map_or(&[], |it| &it.isolations),
             is_partition_overloaded: isolated.is_some_and(|it| it.overloaded),
-            is_overloaded: details.overloaded,
+            is_overloaded: row.overloaded,
             is_fully_tested: comparison
                 .cells(&row.contestant, &row.read_mode)
                 .all(|(_, cell)| cell.outcome != Outcome::NotTested),
@@ -73,7 +73,7 @@ impl<'a> Mode<'a> {
             read_mode: &row.read_mode,
             claim: &row.claim,
             promise: &row.promise,
-            clients_moved: details.clients_moved,
+            clients_moved: row.clients_moved,
             verdict: row.verdict,
             held: row.strongest_model.clone(),
             reads: row.ok_reads(),
@@ -154,11 +154,11 @@ impl<'a> Mode<'a> {
 
 /// The read modes in the order in which they first appear.
 #[must_use]
-pub fn modes(comparison: &DetailedComparison) -> Vec<Mode<'_>> {
+pub fn modes(comparison: &Comparison) -> Vec<Mode<'_>> {
     let mut modes: Vec<Mode<'_>> = Vec::new();
     for setting in &comparison.settings {
         for row in &setting.rows {
-            let mode = Mode::new(comparison, row, &comparison.details(setting, row));
+            let mode = Mode::new(comparison, row);
             let is_same = |known: &&mut Mode<'_>| {
                 (known.contestant, known.read_mode) == (mode.contestant, mode.read_mode)
             };

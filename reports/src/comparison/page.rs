@@ -4,7 +4,7 @@ use askama::Template;
 use splitbrain_checker::consistency::Consistency;
 
 use super::cap::Cap;
-use super::detailed::DetailedComparison;
+
 use super::matrix::model_held;
 use super::overall::modes;
 use super::results::{Availability, Comparison, Example, Row, Run, Setting, Slots, Updates};
@@ -21,12 +21,6 @@ use crate::results::{ClaimVerdict, RunVerdict};
 /// the pages of the runs, beside it in the store.
 #[must_use]
 pub fn comparison_page(comparison: &Comparison) -> String {
-    detailed_comparison_page(&comparison.clone().into())
-}
-
-/// Like [`comparison_page`], with the scenarios.
-#[must_use]
-pub fn detailed_comparison_page(comparison: &DetailedComparison) -> String {
     let summary = Summary::new(comparison);
     let page = Page {
         policy: assets::policy(&assets::COMPARISON_SCRIPTS, &assets::COMPARISON_STYLES),
@@ -46,7 +40,7 @@ pub fn detailed_comparison_page(comparison: &DetailedComparison) -> String {
             .settings
             .iter()
             .enumerate()
-            .map(|(number, setting)| SettingView::new(comparison, number, setting))
+            .map(|(number, setting)| SettingView::new(number, setting))
             .collect(),
         untested: comparison.untested(),
         runs: (comparison.runs.iter())
@@ -63,7 +57,7 @@ struct Page<'a> {
     policy: String,
     styles: &'static [&'static str],
     scripts: &'static [&'static str],
-    comparison: &'a DetailedComparison,
+    comparison: &'a Comparison,
     verdict: Badge,
     title: String,
     summary: Summary<'a>,
@@ -147,17 +141,14 @@ struct SettingView<'a> {
 }
 
 impl<'a> SettingView<'a> {
-    fn new(comparison: &DetailedComparison, number: usize, setting: &'a Setting) -> Self {
-        let view = |row| RowView::new(row, comparison.details(setting, row).clients_moved);
+    fn new(number: usize, setting: &'a Setting) -> Self {
+        let view = |row| RowView::new(row, row.clients_moved);
         let rows: Vec<RowView<'_>> = setting.rows.iter().map(view).collect();
         Self {
             id: format!("shape-{}", number + 1),
             heading: setting.describe(),
             tells_staleness: setting.tells_staleness(),
-            is_overloaded: setting
-                .rows
-                .iter()
-                .any(|row| comparison.details(setting, row).overloaded),
+            is_overloaded: setting.rows.iter().any(|row| row.overloaded),
             has_examples: rows.iter().any(|row| !row.examples.is_empty()),
             rows,
             updates: setting.updates.iter().map(UpdatesRow::new).collect(),

@@ -1,18 +1,22 @@
 //! `comparison.json`: what a comparison found, in the words that automation relies on.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Add;
 
 use serde::{Deserialize, Serialize};
 
+use super::scenarios::Scenario;
+use crate::assessment::Assessment;
 use crate::format::plural;
-use crate::results::{ClaimVerdict, Counterexample, LatencyMs, RunVerdict, StalenessFigures};
+use crate::migrate;
+use crate::results::{ClaimVerdict, Counterexample, JOINT, LatencyMs, RunVerdict, StalenessFigures};
 
 /// The length of a slot of availability, milliseconds. Far longer than an op takes, far shorter than a fault.
 pub const SLOT_MS: u64 = 100;
 /// Fewer slots than these, two seconds of one node, say nothing of a system: a single election may fill them.
 pub const SLOTS_MIN: u64 = 20;
 
-/// `comparison.json`, without the fields that [`DetailedComparison`](super::DetailedComparison) adds.
+/// `comparison.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Comparison {
     /// The worst verdict of all runs.
@@ -29,8 +33,7 @@ pub struct Comparison {
     pub seed: u64,
     /// The command that makes it again.
     pub command: String,
-    /// What the clients asked for. Once there were only registers to compare.
-    #[serde(default = "registers")]
+    /// The workload.
     pub workload: String,
     /// Faults in the schedules of all runs.
     pub faults_scheduled: u64,
@@ -44,13 +47,45 @@ pub struct Comparison {
     pub configuration: Vec<(String, String)>,
     /// What a reader should know besides.
     pub notes: Vec<String>,
-}
-
-fn registers() -> String {
-    "register".to_owned()
+    /// The matrix of read modes by scenarios, column by column. It is empty if no scenario was selected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scenarios: Vec<Scenario>,
+    /// By system, what its runs observed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub assessments: BTreeMap<String, Assessment>,
 }
 
 impl Comparison {
+    /// Parses `comparison.json`.
+    ///
+    /// # Errors
+    /// If the text is not such a file.
+    pub fn from_json(text: &str) -> serde_json::Result<Self> {
+        let mut json = serde_json::from_str(text)?;
+        migrate::comparison(&mut json);
+        serde_json::from_value(json)
+    }
+
+    /// The violations that no row shows, such as those of `replication`: each system with the subject of the finding.
+    #[must_use]
+    pub fn violated_invariants(&self) -> BTreeSet<(&str, &str)> {
+        let mut violated = BTreeSet::new();
+        for (system, assessment) in &self.assessments {
+            for finding in &assessment.findings {
+                // A joint claim names several read modes.
+                let is_subject = |row: &Row| {
+                    row.contestant == *system
+                        && finding.subject.split(JOINT).any(|mode| mode == row.read_mode)
+                };
+                let has_row = self.settings.iter().flat_map(|it| &it.rows).any(is_subject);
+                if finding.verdict() == RunVerdict::Violation && !has_row {
+                    violated.insert((system.as_str(), finding.subject.as_str()));
+                }
+            }
+        }
+        violated
+    }
+
     /// Whether reads are told by how stale they were, which only those of registers are.
     #[must_use]
     pub fn tells_staleness(&self) -> bool {
@@ -149,6 +184,17 @@ pub struct Row {
     pub stale_example: Option<Example>,
     /// What broke the claim.
     pub counterexample: Option<Example>,
+    /// The name of the anomaly, if the claim is violated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anomaly: Option<String>,
+    /// Whether a client read at another node than before. If not, a session model held only per connection.
+    pub clients_moved: bool,
+    /// Whether the claim assumes that the drift of the clocks is bounded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub trusts_clocks: bool,
+    /// Whether one of its runs overloaded the host, so that its latencies and its availability are unreliable.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overloaded: bool,
 }
 
 /// What became of the updates of one contestant.

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::detailed::DetailedComparison;
 use super::isolation::Isolation;
+use super::results::Comparison;
 use super::results::{Example, Run};
 use super::summary::list;
 use crate::read_cost::ReadCost;
@@ -52,7 +52,7 @@ impl Scenario {
     }
 }
 
-impl DetailedComparison {
+impl Comparison {
     /// The scenarios that inject faults.
     pub fn columns(&self) -> impl Iterator<Item = &Scenario> {
         self.scenarios.iter().filter(|it| it.name != Scenario::READ_COST)

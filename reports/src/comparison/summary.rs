@@ -1,9 +1,9 @@
 //! The summary at the top of a comparison: which read modes kept what, and at what price. A few sentences, and a table of one
 //! line a read mode.
 
-use super::detailed::DetailedComparison;
 use super::matrix::{self, CellView, model_held};
 use super::overall::{Mode, modes};
+use super::results::Comparison;
 use super::results::{SLOTS_MIN, Slots};
 use crate::format::{count, duration_ms};
 use crate::page::{Badge, claim_badge};
@@ -54,7 +54,7 @@ impl<'a> Summary<'a> {
         self.lines.iter().any(|it| !it.mode.isolations.is_empty())
     }
 
-    pub(super) fn new(comparison: &'a DetailedComparison) -> Self {
+    pub(super) fn new(comparison: &'a Comparison) -> Self {
         let modes = modes(comparison);
         Self {
             tells_staleness: comparison.tells_staleness(),
@@ -67,7 +67,7 @@ impl<'a> Summary<'a> {
 }
 
 impl<'a> Line<'a> {
-    fn new(comparison: &'a DetailedComparison, row: usize, mode: Mode<'a>) -> Self {
+    fn new(comparison: &'a Comparison, row: usize, mode: Mode<'a>) -> Self {
         let cells = matrix::cells(comparison, row, &mode);
         Self {
             badge: claim_badge(mode.verdict),
@@ -109,14 +109,14 @@ impl<'a> Line<'a> {
 
 /// How the read modes differ and what each guarantee costs, in a few sentences of plain text.
 #[must_use]
-pub fn findings(comparison: &DetailedComparison) -> Vec<String> {
+pub fn findings(comparison: &Comparison) -> Vec<String> {
     let sentences = sentences(comparison, &modes(comparison)).into_iter();
     sentences
         .map(|Sentence { lead, text }| format!("{lead} {text}"))
         .collect()
 }
 
-fn sentences(comparison: &DetailedComparison, modes: &[Mode<'_>]) -> Vec<Sentence> {
+fn sentences(comparison: &Comparison, modes: &[Mode<'_>]) -> Vec<Sentence> {
     let of = |verdict| modes.iter().filter(move |mode| mode.verdict == verdict);
     let kept = |wanted: fn(&Mode<'_>) -> bool| -> Vec<&Mode<'_>> {
         let kept = of(ClaimVerdict::Valid).filter(|mode| mode.reads > 0);
@@ -182,7 +182,7 @@ fn sentences(comparison: &DetailedComparison, modes: &[Mode<'_>]) -> Vec<Sentenc
 }
 
 /// How much nodes answered that the network had cut off from the majority: by kinds of reads, and of writes.
-fn cut_off(comparison: &DetailedComparison, reads: &[(&str, &[&Mode<'_>])]) -> Option<Sentence> {
+fn cut_off(comparison: &Comparison, reads: &[(&str, &[&Mode<'_>])]) -> Option<Sentence> {
     let of = |modes: &[&Mode<'_>]| range(modes.iter().map(|mode| mode.without_quorum));
     let updates = comparison.settings.iter().flat_map(|setting| &setting.updates);
     let updates = updates.map(|updates| updates.availability.without_quorum);
@@ -201,7 +201,7 @@ fn cut_off(comparison: &DetailedComparison, reads: &[(&str, &[&Mode<'_>])]) -> O
     })
 }
 
-fn writes(comparison: &DetailedComparison) -> Option<Sentence> {
+fn writes(comparison: &Comparison) -> Option<Sentence> {
     let updates = || comparison.settings.iter().flat_map(|setting| &setting.updates);
     let acknowledged: u64 = updates().map(|updates| updates.acknowledged).sum();
     let lost: u64 = updates().map(|updates| updates.lost).sum();

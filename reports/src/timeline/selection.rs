@@ -254,7 +254,6 @@ mod tests {
             configuration: &[],
             logs: &[],
             dashboard: None,
-            non_exhaustive: (),
         };
         select(&report, limit)
     }

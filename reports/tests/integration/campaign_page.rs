@@ -2,8 +2,9 @@
 
 use std::fs;
 
+use crate::sample_campaign::campaign_page;
 use serde_json::{Value, json};
-use splitbrain_reports::campaign::{Campaign, State, campaign_page};
+use splitbrain_reports::campaign::{Campaign, State};
 use splitbrain_reports::results::RunVerdict;
 
 use crate::browser;

@@ -1,8 +1,8 @@
 //! What holds for every comparison page.
 
 use splitbrain_reports::comparison::{
-    AroundCut, Availability, Cell, Comparison, Contestant, DetailedComparison, Example, Outcome, Row,
-    RowDetails, Run, Scenario, Setting, Slots, Updates, comparison_page, detailed_comparison_page,
+    AroundCut, Availability, Cell, Comparison, Contestant, Example, Outcome, Row, Run, Scenario, Setting,
+    Slots, Updates, comparison_page,
 };
 use splitbrain_reports::results::{
     ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, RunVerdict, StalenessFigures,
@@ -99,6 +99,10 @@ fn row(read_mode: &str, claim: &str, stale: u64) -> Row {
         staleness_versions_ccdf: curve(&[(1.0, 0.05), (100.0, 0.00005)]),
         stale_example: (stale > 0).then(example),
         counterexample: None,
+        anomaly: None,
+        clients_moved: true,
+        trusts_clocks: false,
+        overloaded: false,
     }
 }
 
@@ -155,6 +159,8 @@ fn comparison() -> Comparison {
         runs: vec![run(7), run(8)],
         configuration: vec![("nemesis".into(), "partition".into())],
         notes: Vec::new(),
+        scenarios: Vec::new(),
+        assessments: std::collections::BTreeMap::new(),
     }
 }
 
@@ -245,7 +251,7 @@ fn nothing_to_show_is_said_in_words() {
 }
 
 /// The comparison with one scenario, in which `read-index` has this outcome and `follower-local` goes back in time.
-fn with_scenario(outcome: Outcome, title: &str) -> DetailedComparison {
+fn with_scenario(outcome: Outcome, title: &str) -> Comparison {
     let comparison = comparison();
     let rows = &comparison.settings[0].rows;
     let cell = |row: &Row, outcome, refuted: &str, anomaly: &str| {
@@ -263,41 +269,25 @@ fn with_scenario(outcome: Outcome, title: &str) -> DetailedComparison {
     };
     let second = cell(&rows[1], Outcome::Allowed, "session", "non-monotonic-reads");
     let scenario = Scenario::new("stalled-clock", title, title, vec![first, second]);
-    DetailedComparison::new(comparison, vec![scenario], Vec::new())
+    Comparison {
+        scenarios: vec![scenario],
+        ..comparison
+    }
 }
 
 #[test]
-fn the_details_are_fields_of_the_comparison_and_its_rows() {
-    let mut violated = RowDetails::default();
-    (violated.anomaly, violated.clients_moved) = (Some("stale-read".into()), false);
-    let scenarios = with_scenario(Outcome::Violation, "Stalled clock").scenarios;
-    let detailed = DetailedComparison::new(comparison(), scenarios, vec![RowDetails::default(), violated]);
-    let text = serde_json::to_string(&detailed).unwrap();
-    let json: serde_json::Value = serde_json::from_str(&text).unwrap();
-    let rows = &json["settings"][0]["rows"];
-    assert_eq!(json["scenarios"][0]["name"], "stalled-clock");
-    assert_eq!(rows[0].get("anomaly"), None);
-    assert_eq!(rows[0]["clients_moved"], true);
-    assert_eq!(rows[1]["anomaly"], "stale-read");
-    assert_eq!(rows[1]["clients_moved"], false);
-    assert_eq!(
-        serde_json::from_str::<DetailedComparison>(&text).unwrap(),
-        detailed
-    );
-    assert_eq!(serde_json::from_str::<Comparison>(&text).unwrap(), comparison());
-
-    let released = serde_json::to_string(&comparison()).unwrap();
-    let released: DetailedComparison = serde_json::from_str(&released).unwrap();
-    assert_eq!(
-        detailed_comparison_page(&released),
-        comparison_page(&comparison())
-    );
+fn a_comparison_is_read_as_it_was_stored() {
+    let mut stored = with_scenario(Outcome::Violation, "Stalled clock");
+    let row = &mut stored.settings[0].rows[1];
+    (row.anomaly, row.clients_moved) = (Some("stale-read".into()), false);
+    let text = serde_json::to_string(&stored).unwrap();
+    assert_eq!(Comparison::from_json(&text).unwrap(), stored);
 }
 
 #[test]
 fn the_matrix_follows_the_conclusions_and_links_each_anomaly_to_its_counterexample() {
     let comparison = with_scenario(Outcome::AssumptionBroken, "Stalled clock");
-    let page = detailed_comparison_page(&comparison);
+    let page = comparison_page(&comparison);
     assert!(page.find("<ul class=\"sentences\">") < page.find("<table class=\"matrix\">"));
     for (row, anomaly) in [(1, "stale read"), (2, "back in time")] {
         assert!(page.contains(&format!("<a href=\"#counterexample-{row}-1\">{anomaly}</a>")));
@@ -315,14 +305,11 @@ fn the_matrix_follows_the_conclusions_and_links_each_anomaly_to_its_counterexamp
 
 #[test]
 fn an_overloaded_host_and_an_untested_cell_weaken_the_conclusions() {
-    let mut overloaded = RowDetails::default();
-    overloaded.overloaded = true;
-    let scenarios = with_scenario(Outcome::NotTested, "Stalled clock").scenarios;
-    let page = detailed_comparison_page(&DetailedComparison::new(
-        comparison(),
-        scenarios,
-        vec![overloaded; 2],
-    ));
+    let mut comparison = with_scenario(Outcome::NotTested, "Stalled clock");
+    for row in &mut comparison.settings[0].rows[..2] {
+        row.overloaded = true;
+    }
+    let page = comparison_page(&comparison);
     assert_eq!(
         sentences(&page)[0],
         "Linearizable where tested: raft (read-index)."
@@ -343,7 +330,7 @@ fn an_overloaded_host_and_an_untested_cell_weaken_the_conclusions() {
 
 #[test]
 fn a_scenario_that_did_not_run_is_shown_with_its_reason_as_text() {
-    let page = detailed_comparison_page(&with_scenario(Outcome::NotTested, HOSTILE));
+    let page = comparison_page(&with_scenario(Outcome::NotTested, HOSTILE));
     assert!(page.contains(">not tested<") && page.contains("<h3>Not tested</h3>"));
     assert!(!page.contains("<script>alert") && !page.contains("<img"));
 }
@@ -355,7 +342,11 @@ fn only_untested_cells_are_named_as_untested() {
     };
     let scenarios = vec![scenario("A", "log"), scenario("B", "lease"), scenario("C", "log")];
     assert_eq!(
-        DetailedComparison::new(comparison(), scenarios, Vec::new()).untested(),
+        Comparison {
+            scenarios,
+            ..comparison()
+        }
+        .untested(),
         ["raft (log) in a and c: no read.", "raft (lease) in b: no read."]
     );
 }

@@ -1,10 +1,11 @@
 //! What holds for every run page, whatever the run left behind.
 
+use crate::sample_run::run_page;
 use splitbrain_checker::history::{
     Action, Key, NodeName, Op, OpIndex, Outcome, ProcessId, ReadModeId, Value, Version,
 };
+use splitbrain_reports::plot_run;
 use splitbrain_reports::results::{Answered, EndedNode, RunVerdict};
-use splitbrain_reports::{plots, run_page};
 
 use crate::sample_run;
 
@@ -40,7 +41,7 @@ fn hostile_strings_never_become_markup() {
         .matches("<script")
         .count();
     assert_eq!(tags, honest);
-    for plot in plots(&run.report()) {
+    for plot in plot_run(&run.report()) {
         assert!(
             !plot.svg.contains("<script") && !plot.svg.contains("<img"),
             "{}",
@@ -214,7 +215,7 @@ fn violation_without_counterexample_is_not_called_none() {
 fn empty_run_gives_a_page_and_plots() {
     let run = sample_run::empty();
     assert!(run_page(&run.report()).contains("No node ever answered."));
-    for plot in plots(&run.report()) {
+    for plot in plot_run(&run.report()) {
         assert!(plot.empty && plot.svg.starts_with("<svg"), "{}", plot.name);
     }
 }
@@ -222,7 +223,7 @@ fn empty_run_gives_a_page_and_plots() {
 #[test]
 fn plots_shade_every_fault() {
     let run = sample_run::run(1, 5_000);
-    for plot in plots(&run.report()) {
+    for plot in plot_run(&run.report()) {
         // Once in the legend, twice for each fault: its shade and its edge.
         let marks = plot.svg.matches("\"#6F5B8C\"").count();
         assert_eq!(marks, 1 + 2 * run.results.faults.len(), "{}", plot.name);
@@ -299,7 +300,7 @@ fn absurd_histories_do_not_panic() {
         page.contains(&u64::MAX.to_string()),
         "wide numbers travel as text"
     );
-    assert_eq!(plots(&run.report()).len(), 6);
+    assert_eq!(plot_run(&run.report()).len(), 6);
 }
 
 #[test]

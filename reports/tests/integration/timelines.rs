@@ -2,12 +2,13 @@
 
 use std::fs;
 
+use crate::sample_run::run_page;
 use serde_json::{Value, json};
 use splitbrain_checker::history::{NodeName, Op, Outcome};
 use splitbrain_reports::check::{CheckReport, CheckedOp};
 use splitbrain_reports::messages::{Diagram, Message};
 use splitbrain_reports::results::ClaimVerdict;
-use splitbrain_reports::{RunReport, check_page, run_page};
+use splitbrain_reports::{RunData, check_page};
 
 use crate::browser;
 use crate::sample_run;
@@ -291,7 +292,7 @@ fn the_message_diagram_pages_filters_and_shows_bodies_as_text() {
     let diagram = Diagram { messages };
     fs::write(
         page.path(),
-        run_page(&RunReport {
+        run_page(&RunData {
             diagram: Some(&diagram),
             ..run.report()
         }),

@@ -1,7 +1,10 @@
 //! The system files that are embedded in the executable.
 
+use splitbrain_drivers::Driver;
+
 use crate::file::{SystemFileError, SystemSpec};
 use crate::released::{find, unknown_version};
+use crate::system::System;
 
 macro_rules! files {
     ($dir:literal: $($name:literal)*) => {
@@ -65,4 +68,11 @@ pub fn catalog_spec(name: &str) -> Option<Result<SystemSpec, SystemFileError>> {
         name.clone_into(&mut spec.name);
         Ok(spec)
     }))
+}
+
+/// A system that the catalog is known to have.
+pub(crate) fn catalog_system(name: &str, driver: &'static dyn Driver) -> &'static dyn System {
+    let spec = catalog_spec(name).and_then(Result::ok);
+    spec.and_then(|it| it.register(driver, None).ok())
+        .expect("the catalog is valid")
 }

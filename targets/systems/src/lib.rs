@@ -13,9 +13,7 @@
 
 mod bundled;
 mod catalog;
-mod compat;
 pub mod compose;
-mod external;
 mod file;
 pub mod input_file;
 mod installation;
@@ -24,17 +22,12 @@ mod system;
 
 pub use bundled::*;
 pub use catalog::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS, catalog_spec};
-pub use compat::*;
-pub use external::*;
 pub use file::*;
 pub use installation::{CACHE, Missing, PROGRAM, cache, is_in_path};
-pub use released::{Release, Released, Source, newest_carried, released, version_numbers};
+pub use released::{Release, Released, Source, newest_carried, version_numbers};
 pub use system::*;
 
-/// An alias of [`MembershipChanges`], kept for compatibility.
-pub use system::MembershipChanges as ComingAndGoing;
-
-/// The bundled systems, and those of the catalog that have a Rust type, in display order.
+/// The bundled systems, in display order.
 #[must_use]
 pub fn systems() -> &'static [&'static dyn System] {
     &[
@@ -51,11 +44,5 @@ pub fn systems() -> &'static [&'static dyn System] {
         &Gossip,
         &Kv,
         &Znodes,
-        &Etcd,
-        &ZooKeeper,
-        &Nats,
-        &PostgreSql,
-        &MariaDb,
-        &Galera,
     ]
 }

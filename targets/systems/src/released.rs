@@ -3,14 +3,9 @@
 //! This module describes where to get each version. The harness downloads it into a separate directory and installs
 //! nothing. It is then used like any other system, under a name that includes the version.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::{PoisonError, RwLock};
 
-use crate::installation::{Missing, PROGRAM};
-use crate::system::{NodeSpec, Program, Properties, ReadModeInfo, System};
-use crate::systems;
+use crate::system::System;
 
 /// A released version, and where to get it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,9 +145,6 @@ impl Source {
 
 /// A specific released version of a system.
 pub struct Released {
-    /// The name with the version, such as `etcd@3.4.16`.
-    name: &'static str,
-    summary: &'static str,
     of: &'static dyn System,
     /// The release and its source.
     pub release: &'static Release,
@@ -161,52 +153,9 @@ pub struct Released {
     program: PathBuf,
 }
 
-static KNOWN: RwLock<Vec<&'static Released>> = RwLock::new(Vec::new());
-
-/// Resolves a name of the form `SYSTEM@VERSION`. Returns `None` if `name` has no `@`. Each version is stored in a
-/// subdirectory of `cache`.
-///
-/// # Errors
-/// A message, if the system is unknown or the version is not available.
-pub fn released(name: &str, cache: &Path) -> Result<Option<&'static dyn System>, String> {
-    let Some((system, version)) = name.split_once('@') else {
-        return Ok(None);
-    };
-    let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = known.iter().find(|known| known.name == name) {
-        return Ok(Some(*known));
-    }
-    drop(known);
-    let of = systems().iter().find(|known| known.name() == system);
-    let releases = of.map_or(&[][..], |of| of.properties().program.releases());
-    let (Some(of), false) = (of, releases.is_empty()) else {
-        let with: Vec<&str> = (systems().iter())
-            .filter(|system| !system.properties().program.releases().is_empty())
-            .map(|system| system.name())
-            .collect();
-        return Err(format!(
-            "`{name}`: no version of {system} can be downloaded; versions are available for {}",
-            with.join(", ")
-        ));
-    };
-    let release =
-        find(releases, version).ok_or_else(|| format!("`{name}`: {}", unknown_version(system, releases)))?;
-    let directory = cache.join(format!("{system}-{version}"));
-    let released: &'static Released = Box::leak(Box::new(Released::new(*of, release, directory)));
-    KNOWN
-        .write()
-        .unwrap_or_else(PoisonError::into_inner)
-        .push(released);
-    Ok(Some(released))
-}
-
 impl Released {
     pub(crate) fn new(of: &'static dyn System, release: &'static Release, folder: PathBuf) -> Self {
-        let (system, version) = (of.name(), release.version);
-        // Leak the texts: there are few, and they are needed until the process exits.
         Self {
-            name: String::leak(format!("{system}@{version}")),
-            summary: String::leak(format!("{system} {version}, downloaded on first use")),
             of,
             release,
             program: folder.join(release.source.within()),
@@ -225,94 +174,11 @@ impl Released {
     pub fn installed(&self) -> &'static dyn System {
         self.of
     }
-
-    /// The downloaded program. `None` selects the installed one, which then has the same version.
-    fn program(&self) -> Option<&Path> {
-        self.is_there().then_some(self.program.as_path())
-    }
-}
-
-impl System for Released {
-    fn name(&self) -> &'static str {
-        self.name
-    }
-
-    fn summary(&self) -> &'static str {
-        self.summary
-    }
-
-    fn read_modes(&self) -> &'static [ReadModeInfo] {
-        self.of.read_modes()
-    }
-
-    fn properties(&self) -> Properties<'_> {
-        Properties {
-            release: Some(self),
-            program: self,
-            ..self.of.properties()
-        }
-    }
-
-    fn check_cluster(&self, voters: u16, options: &BTreeMap<String, String>) -> Result<Vec<String>, String> {
-        self.of.check_cluster(voters, options)
-    }
-
-    fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
-        if name == PROGRAM {
-            return Err(format!(
-                "{} already selects a program; omit either the version or the option `{PROGRAM}`",
-                self.name
-            ));
-        }
-        self.of.check_option(name, value)
-    }
-
-    fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
-        self.of.node_command(&NodeSpec {
-            program: self.program(),
-            ..*spec
-        })
-    }
-}
-
-impl Program for Released {
-    fn missing(&self, _program: Option<&Path>) -> Option<Missing> {
-        self.of.properties().program.missing(self.program())
-    }
-
-    fn version_command(&self, _program: Option<&Path>) -> Option<Command> {
-        self.of.properties().program.version_command(self.program())
-    }
-
-    fn settings(&self, chosen: &[(String, String)]) -> Vec<(&'static str, String)> {
-        self.of.properties().program.settings(chosen)
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_name_tells_the_version_and_where_it_will_lie() {
-        let cache = Path::new("/cache");
-        assert!(matches!(released("etcd", cache), Ok(None)));
-        let system = released("etcd@3.4.16", cache).unwrap().unwrap();
-        let same = released("etcd@3.4.16", cache).unwrap().unwrap();
-        assert_eq!((system.name(), same.name()), ("etcd@3.4.16", "etcd@3.4.16"));
-        let found = system.properties().release.unwrap();
-        assert_eq!(found.folder, cache.join("etcd-3.4.16"));
-        assert!(!found.is_there());
-        assert!(system.check_option(PROGRAM, "/").is_err(), "it would not be run");
-    }
-
-    #[test]
-    fn what_cannot_be_had_is_refused_with_what_can() {
-        let refused = |name: &str| released(name, Path::new("/cache")).err().unwrap();
-        assert!(refused("etcd@9.9").contains("choose one of 3.4.3, "));
-        assert!(refused("raft@1").contains("versions are available for etcd, zookeeper"));
-        assert!(refused("none@1").contains("no version of none"));
-    }
 
     #[test]
     fn a_later_version_comes_from_where_the_newest_known_one_does() {
@@ -346,18 +212,14 @@ mod tests {
 
     #[test]
     fn no_version_is_listed_twice() {
-        for system in systems() {
-            let mut versions: Vec<&str> = system
-                .properties()
-                .program
-                .releases()
-                .iter()
-                .map(|release| release.version)
-                .collect();
+        for (name, _) in crate::CATALOG {
+            let spec = crate::catalog_spec(name).unwrap().unwrap();
+            let releases = spec.server.as_ref().map_or(&[][..], |it| it.releases());
+            let mut versions: Vec<&str> = releases.iter().map(|release| release.version).collect();
             let count = versions.len();
             versions.sort_unstable();
             versions.dedup();
-            assert_eq!(versions.len(), count, "{}", system.name());
+            assert_eq!(versions.len(), count, "{name}");
         }
     }
 }

@@ -10,7 +10,6 @@ use splitbrain_consensus::{NodeId, Planted};
 use splitbrain_drivers::json_lines::JsonLines;
 use splitbrain_drivers::{Action, Driver, Endpoint};
 
-use crate::compat::{self, Definition, SystemFile};
 use crate::file::SystemSpec;
 use crate::installation::Missing;
 use crate::released::{Release, Released};
@@ -49,11 +48,6 @@ pub trait System: Send + Sync {
 
     /// The file that describes it, if there is one.
     fn spec(&self) -> Option<&SystemSpec> {
-        compat::spec_of(self.definition(), self.properties().file)
-    }
-
-    /// [`spec`](Self::spec) in its released form.
-    fn definition(&self) -> Option<&Definition> {
         None
     }
 
@@ -78,32 +72,9 @@ pub trait System: Send + Sync {
         Ok(Vec::new())
     }
 
-    // An implementation may override the following methods instead of `properties`, so the harness must read these
-    // properties through them.
-
-    /// Returns [`Properties::mutants`].
-    fn mutants(&self) -> &'static [MutantInfo] {
-        self.properties().mutants
-    }
-
-    /// Returns [`Properties::era`].
-    fn era(&self) -> &'static str {
-        self.properties().era
-    }
-
-    /// Returns [`Properties::has_observers`].
-    fn has_observers(&self) -> bool {
-        self.properties().has_observers
-    }
-
     /// Whether it claims that no term has two leaders, and that a leader never returns to an earlier term.
     fn has_election_safety(&self) -> bool {
         self.spec().is_some_and(|spec| spec.election_safety)
-    }
-
-    /// Returns [`Properties::membership`].
-    fn coming_and_going(&self) -> MembershipChanges {
-        self.properties().membership
     }
 
     /// Whether [`Properties::has_sessions`] is set, or its driver has sessions.
@@ -115,127 +86,6 @@ pub trait System: Send + Sync {
     /// Whether [`Properties::bundled`] is set.
     fn is_bundled(&self) -> bool {
         self.properties().bundled.is_some()
-    }
-
-    // The methods of release 3574462. `compat/overrides.rs` applies their overrides to a registered system.
-
-    /// See [`Properties::versions`].
-    #[deprecated = "use `properties().versions`"]
-    fn versions(&self) -> Option<&str> {
-        self.properties().versions
-    }
-
-    /// See [`Properties::default_size`].
-    #[deprecated = "use `properties().default_size`"]
-    fn usual_size(&self) -> ClusterSize {
-        self.properties().default_size
-    }
-
-    /// See [`Properties::byzantine_nodes_max`].
-    #[deprecated = "use `properties().byzantine_nodes_max`"]
-    fn traitors_borne(&self, voters: usize) -> usize {
-        (self.properties().byzantine_nodes_max)(voters)
-    }
-
-    /// See [`Properties::modes_that_trust_nodes`].
-    #[deprecated = "use `properties().modes_that_trust_nodes`"]
-    fn trusts_nodes(&self, mode: &ReadModeInfo) -> bool {
-        self.properties().modes_that_trust_nodes.contains(&mode.name)
-    }
-
-    /// See [`Properties::register_only_modes`].
-    #[deprecated = "use `properties().register_only_modes`"]
-    fn is_for_registers(&self, mode: &ReadModeInfo) -> bool {
-        self.properties().register_only_modes.contains(&mode.name)
-    }
-
-    /// See [`Properties::simulated_voters`].
-    #[deprecated = "use `properties().simulated_voters`"]
-    fn simulated_voters(&self) -> &'static [u16] {
-        self.properties().simulated_voters
-    }
-
-    /// See [`Properties::driver`]. It is `Lines` for a driver that has no dialect.
-    #[deprecated = "use `properties().driver`"]
-    #[expect(deprecated, reason = "it returns a deprecated type")]
-    fn dialect(&self) -> crate::Dialect {
-        crate::Dialect::of(self.properties().driver)
-    }
-
-    /// See [`Properties::has_leader`].
-    #[deprecated = "use `properties().has_leader`"]
-    fn tells_roles(&self) -> bool {
-        self.properties().has_leader
-    }
-
-    /// See [`Properties::workloads`].
-    #[deprecated = "use `properties().workloads`"]
-    fn workloads(&self) -> Option<Vec<&str>> {
-        self.properties().workloads.map(<[_]>::to_vec)
-    }
-
-    /// See [`Properties::fallback_claim`].
-    #[deprecated = "use `properties().fallback_claim`"]
-    fn isolation(&self, mode: &ReadModeInfo) -> Option<&'static str> {
-        (self.properties().fallback_claim)(mode)
-    }
-
-    /// See [`Properties::has_cas`].
-    #[deprecated = "use `properties().has_cas`"]
-    fn has_cas(&self) -> bool {
-        self.properties().has_cas
-    }
-
-    /// See [`Properties::is_eventual`].
-    #[deprecated = "use `properties().is_eventual`"]
-    fn is_eventual(&self) -> bool {
-        self.properties().is_eventual
-    }
-
-    /// See [`Properties::rate_max`].
-    #[deprecated = "use `properties().rate_max`"]
-    fn rate_max(&self) -> f64 {
-        self.properties().rate_max
-    }
-
-    /// See [`Properties::file`].
-    #[deprecated = "use `properties().file`"]
-    fn own(&self) -> Option<&SystemFile> {
-        self.properties().file
-    }
-
-    /// See [`Properties::release`].
-    #[deprecated = "use `properties().release`"]
-    fn released(&self) -> Option<&Released> {
-        self.properties().release
-    }
-
-    /// See [`Properties::clocks`].
-    #[deprecated = "use `properties().clocks`"]
-    fn clocks(&self) -> Clocks {
-        self.properties().clocks
-    }
-
-    /// See [`Properties::needs_real_disks`].
-    #[deprecated = "use `properties().needs_real_disks`"]
-    fn needs_real_disks(&self) -> Option<&'static str> {
-        self.properties().needs_real_disks
-    }
-
-    /// See [`Properties::write_quorum`].
-    #[deprecated = "use `properties().write_quorum`"]
-    #[expect(deprecated, reason = "it returns a deprecated type")]
-    fn enough(
-        &self,
-        voters: u16,
-        spans_objects: bool,
-        options: &BTreeMap<String, String>,
-    ) -> Option<crate::Enough> {
-        let writes = (self.properties().write_quorum)(voters, spans_objects, options)?;
-        Some(crate::Enough {
-            reads: writes,
-            writes,
-        })
     }
 }
 
@@ -292,8 +142,6 @@ pub struct Properties<'a> {
     pub comparison_options: &'static [&'static str],
     /// Its installed program.
     pub program: &'a dyn Program,
-    /// The keys of [`System::spec`] that release 6a9949f had.
-    pub file: Option<&'a SystemFile>,
     /// Its release, if it was selected by version.
     pub release: Option<&'a Released>,
     /// What it replicates, if it is part of Splitbrain. Only such a system can be simulated.
@@ -334,7 +182,6 @@ impl Properties<'_> {
         unsafe_modes: &[],
         comparison_options: &[],
         program: &NoProgram,
-        file: None,
         release: None,
         bundled: None,
         simulated_voters: &[3, 5],

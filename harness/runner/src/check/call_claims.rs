@@ -14,12 +14,11 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::leases::Tolerance;
 use super::{JudgeOptions, JudgedCalls, isolation, judge_calls, run_history};
-use crate::compat::results::TOO_FEW;
 use crate::failure::Result;
 use crate::output;
 use crate::workload::abbreviate::shortened;
 use crate::workload::ops::{EVENTUAL, Effect};
-use crate::workload::{Model, Operations};
+use crate::workload::{Model, Ops};
 
 /// Adds advice to an undecided claim that needs a search. A rule is undecided because evidence is missing.
 pub(super) fn advise_lower_rate(claim: &mut Claim, model: Model) {
@@ -50,22 +49,17 @@ impl Errors {
         let cause = most_common.map_or(String::new(), |((f, error), count)| {
             format!("; {} of `{f}` ended with {error}", output::plural(count, "op"))
         });
-        format!("{TOO_FEW} informative ops to check: {reads}{cause}")
+        format!("too few informative ops to check: {reads}{cause}")
     }
 }
 
 /// Whether a call in this read mode is checked for `modes`: it is an update, or a read of one of them.
-pub(super) fn is_selected(ops: &Operations, call: &Call, mode: Option<ReadModeId>, modes: &[usize]) -> bool {
+pub(super) fn is_selected(ops: &Ops, call: &Call, mode: Option<ReadModeId>, modes: &[usize]) -> bool {
     mode.is_some_and(|mode| modes.contains(&mode.0.into())) || ops.effect_of(call) != Effect::Reads
 }
 
 /// The finding for a verdict on `calls`, which are at these `positions` of the whole history.
-pub(super) fn finding(
-    ops: &Operations,
-    mut result: JudgedCalls,
-    calls: &[Call],
-    positions: &[u32],
-) -> Finding {
+pub(super) fn finding(ops: &Ops, mut result: JudgedCalls, calls: &[Call], positions: &[u32]) -> Finding {
     if let Some(found) = &mut result.counterexample {
         let call = |op: &CounterexampleOp| &calls[op.index as usize];
         let updates = found.ops.iter().map(call);
@@ -94,7 +88,7 @@ pub(super) struct CallClaims<'a> {
     pub(super) calls: &'a [Call],
     /// The same operations in the same order, with their read modes.
     pub(super) history: &'a History,
-    pub(super) ops: &'a Operations,
+    pub(super) ops: &'a Ops,
     /// The name of the history in error messages.
     pub(super) file: &'a Path,
     pub(super) context: Context<'a>,

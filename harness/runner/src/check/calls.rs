@@ -121,7 +121,6 @@ pub fn judge(
 
 /// The verdict on a history whose timestamps contradict the order of its file. `by_file` stands only if the history
 /// `by_time` has the same verdict.
-#[doc(hidden)]
 pub fn in_both_orders(
     by_file: Judged,
     by_time: &Imported,

@@ -8,7 +8,6 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, JOINT, La
 
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::{JudgeOptions, RunHistory};
-pub use crate::compat::results::lacks_operations;
 use crate::config::test_file::{JudgedMode, Test};
 use crate::failure::Result;
 use crate::output;
@@ -182,6 +181,7 @@ fn report(
         && let Some(reads) = too_few_reads
     {
         (claim.verdict, claim.reason) = (ClaimVerdict::Unknown, checker.too_few_reads(reads));
+        claim.lacks_operations = true;
     }
     checker.describe(&mut claim, modes, too_few_reads.is_none(), limits);
     let counterexample = finding.counterexample.map(|found| Counterexample {
@@ -198,6 +198,7 @@ fn unknown_claim(test: &Test, mode: &JudgedMode, reason: String) -> Claim {
         read_mode: mode.name.clone(),
         claim: mode.claim.clone(),
         claim_overridden: mode.claim_overridden,
+        lacks_operations: false,
         promise: mode.promise.clone(),
         verdict: ClaimVerdict::Unknown,
         reason,
@@ -329,7 +330,7 @@ mod tests {
         let own = judged(&history, "");
         assert_eq!(verdicts(&own), [Unknown, Unknown]);
         assert_eq!(own.claims[0].reason, "too few reads to check: 9");
-        assert!(lacks_operations(&own.claims[0]));
+        assert!(own.claims[0].lacks_operations);
         assert_eq!(own.claims[0].strongest_model, None);
         assert_eq!(
             verdicts(&judged(&history, "--claim linearizable")),

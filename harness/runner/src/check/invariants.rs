@@ -82,6 +82,7 @@ impl Rule {
             read_mode: self.of.to_owned(),
             claim: self.claim.to_owned(),
             claim_overridden: false,
+            lacks_operations: false,
             promise: self.promise.to_owned(),
             verdict: ClaimVerdict::Invalid,
             reason,

@@ -31,7 +31,6 @@ mod stable_latency;
 mod streamed;
 mod weak_models;
 
-pub use crate::compat::rules::{lost, shared_versions};
 pub use calls::judge_calls;
 pub use options::JudgeOptions;
 pub use outcome::{Certified, Judged, JudgedCalls, Left};

@@ -37,7 +37,7 @@ pub struct JudgeOptions {
     initial: Option<Datum>,
     /// Consistency models or isolation levels to check, separated by commas (see `list models`) [default:
     /// linearizable; for a run directory, the claim of each read mode]
-    #[arg(long, visible_alias = "claim", aliases = ["consistency-models"], value_name = "MODEL", env = "SPLITBRAIN_CONSISTENCY", hide_env = true, add = completion::consistency())]
+    #[arg(long, aliases = ["consistency-models"], value_name = "MODEL", env = "SPLITBRAIN_CONSISTENCY", hide_env = true, add = completion::consistency())]
     consistency: Option<String>,
     /// Check only the reads of this read mode [default: each mode separately]
     #[arg(long, value_name = "MODE")]
@@ -49,7 +49,7 @@ pub struct JudgeOptions {
     #[arg(long, value_name = "SIZE", default_value = "4GiB", value_parser = bytes)]
     memory_limit: usize,
     /// Number of checker threads [default: one per core]
-    #[arg(long = "jobs", visible_alias = "threads", value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long = "jobs", value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     threads: Option<u16>,
     /// Whether a certificate of the verdict is wanted as well.
     #[arg(skip)]

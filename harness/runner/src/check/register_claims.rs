@@ -14,13 +14,12 @@ use super::explanation::Explanation;
 use super::invariants::judge_numbering;
 use super::sessions::{clients_moved, is_reportable};
 use super::{JudgeOptions, registers, results};
-use crate::compat::results::TOO_FEW;
 use crate::config::catalog;
 use crate::failure::Result;
 
 /// The reason of a claim that had no chance to be violated.
 pub(super) fn too_few_reads(reads: u64) -> String {
-    format!("{TOO_FEW} reads to check: {reads}")
+    format!("too few reads to check: {reads}")
 }
 
 pub(super) struct RegisterClaims<'a> {

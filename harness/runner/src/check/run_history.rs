@@ -20,7 +20,7 @@ use super::memory::WithinRoom;
 use super::register_claims::RegisterClaims;
 use crate::config::test_file::Test;
 use crate::store::compaction;
-use crate::workload::Operations;
+use crate::workload::Ops;
 use crate::workload::abbreviate::shortened;
 use crate::workload::ops::Effect;
 
@@ -39,7 +39,7 @@ pub struct RunHistory<'a> {
     /// If `history` is a sample of a long run, its stale reads, which it cannot show by itself.
     pub stale_reads: Option<Vec<ReadStaleness>>,
     /// The operations with JSON values, their workload, and the name of their file.
-    imported: Option<(Cow<'a, Imported>, &'static Operations, PathBuf)>,
+    imported: Option<(Cow<'a, Imported>, &'static Ops, PathBuf)>,
     /// If `history` is a sample of operations with JSON values, their descriptions.
     pub(super) sample_texts: Vec<String>,
     /// If `history` is a sample of registers, what the check of its parts omitted.
@@ -87,7 +87,7 @@ impl<'a> RunHistory<'a> {
 
     /// Operations with JSON values, from a run of `test`.
     #[must_use]
-    pub fn of_run(imported: Cow<'a, Imported>, test: &Test, ops: &'static Operations, file: &Path) -> Self {
+    pub fn of_run(imported: Cow<'a, Imported>, test: &Test, ops: &'static Ops, file: &Path) -> Self {
         let places: Vec<Place> = calls(&imported).iter().map(|call| place(call, test)).collect();
         Self {
             leases: Tolerance::of_run(test, file),
@@ -99,7 +99,7 @@ impl<'a> RunHistory<'a> {
     #[must_use]
     pub fn of_calls(
         imported: Cow<'a, Imported>,
-        ops: &'static Operations,
+        ops: &'static Ops,
         header: Header,
         places: &[Place],
         file: &Path,
@@ -231,7 +231,7 @@ fn process(call: &Call) -> u64 {
 }
 
 /// What evidence, figures and plots need of an op.
-pub(super) fn as_op(call: &Call, (read_mode, node): Place, ops: &Operations) -> Op {
+pub(super) fn as_op(call: &Call, (read_mode, node): Place, ops: &Ops) -> Op {
     let action = ops.effect_of(call).as_action();
     Op {
         process: ProcessId(process(call)),
@@ -261,7 +261,7 @@ pub(super) fn as_op(call: &Call, (read_mode, node): Place, ops: &Operations) -> 
 }
 
 /// The read and the write that `op`, the form of `call` that [`as_op`] returns, requests from the system.
-pub(super) fn requests(op: Op, call: &Call, ops: &Operations) -> Vec<Op> {
+pub(super) fn requests(op: Op, call: &Call, ops: &Ops) -> Vec<Op> {
     if ops
         .model
         .built_in()

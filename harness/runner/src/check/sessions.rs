@@ -41,9 +41,9 @@ pub(crate) fn qualify(claims: &mut [Claim], test: &Test) {
     for (claim, mode) in claims
         .iter_mut()
         .zip(&test.read_modes)
-        .filter(|(_, mode)| test.is_per_connection(mode))
+        .filter(|(_, mode)| mode.per_connection)
     {
-        claim.claim = test.full_claim(mode);
+        claim.claim = mode.full_claim();
         let is_session_model = |name: &&mut String| model_of(name).is_some_and(Consistency::is_session_model);
         if let Some(strongest) = claim.strongest_model.as_mut().filter(is_session_model) {
             strongest.push_str(PER_CONNECTION);

@@ -54,7 +54,7 @@ pub fn without_trust_in_nodes(
 /// That nothing is promised where so many of the voters lie, if so.
 #[must_use]
 pub fn unpromised(system: &dyn System, liars: usize, voters: usize) -> Option<String> {
-    let borne = system.byzantine_nodes_max(voters);
+    let borne = (system.properties().byzantine_nodes_max)(voters);
     (liars > borne).then(|| {
         let bears = match borne {
             0 => "none".to_owned(),

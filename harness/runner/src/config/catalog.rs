@@ -10,11 +10,10 @@ use splitbrain_drivers::settings::SettingError;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Scope};
 use splitbrain_systems::compose::is_compose_file;
 use splitbrain_systems::{
-    Install, MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemSpec, catalog_spec, released,
+    Install, MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemSpec, catalog_spec,
 };
 
 use super::registry::registry;
-pub use crate::compat::system_file::{driver_of, of_file};
 use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::fetch::newest;
@@ -48,8 +47,15 @@ pub fn system(name: &str) -> Result<&'static dyn System> {
     if let Some(file) = catalog_spec(name).filter(|_| !registry().replaces(base)) {
         return of_spec(&file.map_err(|error| Failure::Usage(format!("`{name}`: {error}")))?);
     }
-    if let Some(released) = released(name, &fetch::cache()).map_err(Failure::Usage)? {
-        return Ok(released);
+    if base != name {
+        let versioned = registry()
+            .systems()
+            .iter()
+            .filter(|it| !it.properties().program.releases().is_empty());
+        return Err(Failure::Usage(format!(
+            "`{name}`: no version of {base} can be downloaded; versions are available for {}",
+            Vec::from_iter(versioned.map(|it| it.name())).join(", ")
+        )));
     }
     if let Some(system) = registry().registered(name) {
         return Ok(system);
@@ -297,7 +303,7 @@ pub fn mutant(system: &dyn System, text: &str) -> Result<&'static MutantInfo> {
         Some((_, name)) => (system, name),
         None => (system, text),
     };
-    if owner.mutants().is_empty() {
+    if owner.properties().mutants.is_empty() {
         return Err(Failure::Usage(format!(
             "{} has no mutants; only the bundled systems do (see `splitbrain list mutants`)",
             owner.name()
@@ -305,7 +311,8 @@ pub fn mutant(system: &dyn System, text: &str) -> Result<&'static MutantInfo> {
     }
     let named = |mutant: &MutantInfo| format!("{}/{}", owner.name(), mutant.name);
     let all: Vec<(String, &MutantInfo)> = owner
-        .mutants()
+        .properties()
+        .mutants
         .iter()
         .map(|mutant| (named(mutant), mutant))
         .collect();
@@ -514,7 +521,7 @@ mod tests {
         let file = format!(
             "name = 'x'\ncommand = ['x']\nclient.driver = '{driver}'\nread-mode = [{{ name = '{mode}' }}]"
         );
-        of_file(&toml::from_str(&file).unwrap())
+        of_spec(&toml::from_str(&file).unwrap())
     }
 
     #[test]

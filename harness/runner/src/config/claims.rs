@@ -8,7 +8,7 @@ use super::test_file::JudgedMode;
 use crate::failure::{Failure, Result};
 use crate::names;
 use crate::output;
-use crate::workload::{Operations, Workload};
+use crate::workload::{Ops, Workload};
 
 /// The suffix that limits the claim of a session model to one connection.
 pub(crate) const PER_CONNECTION: &str = "-per-connection";
@@ -22,7 +22,7 @@ pub(super) fn split(claim: &str) -> (&str, bool) {
 }
 
 /// Whether the claim of a read mode, or the user's `claim` that replaces it, is limited to one connection.
-pub(super) fn is_per_connection(mode: &ReadModeInfo, claim: Option<&str>) -> bool {
+fn is_per_connection(mode: &ReadModeInfo, claim: Option<&str>) -> bool {
     split(claim.unwrap_or(mode.claim)).1
 }
 
@@ -74,6 +74,7 @@ pub fn judged(
             claim_overridden: overriding.is_some() && (own, own_scope) != (overriding, per_connection),
             promise: mode.promise.to_owned(),
             on_observers: mode.asked == Asked::Observers,
+            per_connection,
         });
     }
     let Some(first) = left_out.first() else {
@@ -82,7 +83,7 @@ pub fn judged(
     if was_asked_for || judged.is_empty() {
         let claims = workload.ops.map_or_else(
             || Consistency::all().map(Consistency::name).collect(),
-            Operations::claims,
+            Ops::claims,
         );
         return Err(Failure::Usage(format!(
             "contradiction: the read mode {} claims `{}`, which the workload {} cannot check; omit the read \
@@ -148,7 +149,7 @@ fn of_workload(system: &dyn System, mode: &ReadModeInfo, workload: &Workload) ->
 }
 
 /// What a read mode is held to with these ops. Where the file of a user's own system does not say, that is what Maelstrom asks.
-fn of_ops(system: &dyn System, mode: &ReadModeInfo, ops: &Operations) -> Option<&'static str> {
+fn of_ops(system: &dyn System, mode: &ReadModeInfo, ops: &Ops) -> Option<&'static str> {
     let own = system
         .spec()
         .and_then(|own| own.read_modes.iter().find(|own| own.name == mode.name));
@@ -156,7 +157,7 @@ fn of_ops(system: &dyn System, mode: &ReadModeInfo, ops: &Operations) -> Option<
         Some(own) if own.claim.is_none() => Some(ops.claim),
         None if system.properties().is_eventual => Some(ops.claim),
         _ if system.properties().register_only_modes.contains(&mode.name) => None,
-        _ => (ops.held_to(mode.claim)).or_else(|| ops.held_to(system.fallback_claim(mode)?)),
+        _ => (ops.held_to(mode.claim)).or_else(|| ops.held_to((system.properties().fallback_claim)(mode)?)),
     }
 }
 

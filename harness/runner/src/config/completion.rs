@@ -78,7 +78,8 @@ pub fn mutant() -> ArgValueCandidates {
         let of = |system: &&dyn splitbrain_systems::System| {
             let name = system.name().to_owned();
             system
-                .mutants()
+                .properties()
+                .mutants
                 .iter()
                 .map(move |mutant| candidate(&format!("{name}/{}", mutant.name), mutant.breaks))
         };

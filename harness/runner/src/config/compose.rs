@@ -5,7 +5,6 @@ use std::path::Path;
 use splitbrain_systems::SystemSpec;
 use splitbrain_systems::compose::{Environment, Project};
 
-pub use crate::compat::system_file::system;
 use crate::failure::{Failure, Result};
 use crate::fetch::image;
 use crate::output;

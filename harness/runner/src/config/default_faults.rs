@@ -21,13 +21,15 @@ pub const ALL_FAULTS: &str = "all";
 #[must_use]
 pub fn suits(kind: FaultKind, system: &dyn System) -> bool {
     let of_system = match kind {
-        FaultKind::Membership => match system.coming_and_going() {
+        FaultKind::Membership => match system.properties().membership {
             MembershipChanges::Voters => true,
-            MembershipChanges::Observers => system.has_observers(),
+            MembershipChanges::Observers => system.properties().has_observers,
             MembershipChanges::Nobody(_) => false,
         },
         FaultKind::Action => !system.properties().actions.is_empty(),
-        FaultKind::Traitor => system.byzantine_nodes_max(system.properties().default_size.voters.into()) > 0,
+        FaultKind::Traitor => {
+            (system.properties().byzantine_nodes_max)(system.properties().default_size.voters.into()) > 0
+        }
         _ => true,
     };
     of_system && (system.properties().needs_real_disks.is_none() || !kind.needs().contains(&Facility::Disks))
@@ -113,8 +115,8 @@ fn applies(kind: FaultKind, system: &dyn System, test: &Test, options: &[String]
     let voters = test.layout().voters;
     let is_possible = match kind {
         FaultKind::Upgrade => test.upgrade_to.is_some(),
-        FaultKind::Traitor => system.byzantine_nodes_max(voters) > 0,
-        FaultKind::Membership => match system.coming_and_going() {
+        FaultKind::Traitor => (system.properties().byzantine_nodes_max)(voters) > 0,
+        FaultKind::Membership => match system.properties().membership {
             MembershipChanges::Observers => test.observers > 0,
             _ => test.observers == 0 || system.spec().is_none(),
         },

@@ -5,7 +5,6 @@ use splitbrain_systems::{System, SystemSpec};
 
 use super::test_file::Test;
 use super::{Speed, draw_seed};
-pub use crate::compat::system_file::definition;
 use crate::failure::{Failure, Result, contradiction};
 
 /// The default interval between faults. Commands on other machines take far longer than faults in the sandbox.

@@ -24,7 +24,6 @@ type Links = BTreeSet<(usize, usize)>;
 
 impl Test {
     /// Each group with its nodes, including the exempt ones. The first has the nodes with clients.
-    #[doc(hidden)]
     #[must_use]
     pub fn node_groups(&self) -> Vec<NodeGroup> {
         let all = self.all_nodes().len() as u16;
@@ -82,7 +81,6 @@ impl Test {
     ///
     /// # Errors
     /// [`Failure::Usage`] if a fault is impossible in this cluster.
-    #[doc(hidden)]
     pub fn first_pass(&self, observed: &[GroupRecord]) -> Result<Schedule> {
         requested_variants(self)?;
         let links = observed
@@ -100,7 +98,6 @@ impl Test {
     ///
     /// # Errors
     /// [`Failure::Usage`] if the system file is invalid.
-    #[doc(hidden)]
     pub fn fault_groups(&self) -> Result<Vec<NodeGroup>> {
         let (mut groups, count) = (self.node_groups(), self.all_nodes().len());
         groups.retain(|group| group.nodes.first().is_some_and(|node| node.index() < count));
@@ -117,7 +114,6 @@ impl Test {
 
     /// The names of the groups that no fault affects. This omits a suite's workloads, whose links have faults, and init
     /// jobs, which exit before the load.
-    #[doc(hidden)]
     #[must_use]
     pub fn exempt_groups(&self) -> Vec<String> {
         let Some(spec) = self.spec() else {

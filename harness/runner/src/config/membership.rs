@@ -15,7 +15,7 @@ pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, obser
     let voter = changes
         .flat_map(|event| &event.nodes)
         .find(|node| node.0 <= voters);
-    let problem = match (system.coming_and_going(), voter) {
+    let problem = match (system.properties().membership, voter) {
         _ if spares == 0 => return Ok(()),
         _ if nodes + spares > usize::from(NODES_MAX) => format!(
             "the fault membership adds a spare node to a cluster of {nodes}; at most {NODES_MAX} are supported in total"

@@ -9,7 +9,6 @@ mod clients;
 pub mod completion;
 pub mod compose;
 pub mod control;
-#[doc(hidden)]
 pub mod default_faults;
 pub mod defaults;
 mod description;
@@ -40,7 +39,6 @@ pub mod time_scale;
 mod unused;
 pub(crate) mod upgrade;
 
-pub use crate::compat::run_options::{ExtraRunOptions, resolve, resolve_with};
 pub use actions::reject_bare_actions;
 pub use byzantine::{unpromised, unpromised_by, without_trust_in_nodes};
 pub use clients::{usual_op_timeout, usual_rate};

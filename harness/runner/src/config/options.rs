@@ -15,14 +15,11 @@ use super::completion;
 use super::control::Control;
 use super::fault_weights::FaultWeights;
 use super::speed::Speed;
-pub use crate::compat::run_options::RunOptions;
 use crate::failure::{Failure, Result};
 use crate::units::{Concurrency, Span, SpanRange, Timing};
 use crate::workload::{KeyDistribution, Spacing, Weights};
 
 /// The options of a run. `None` and an empty list mean that an option is not set.
-///
-/// Construct it with `..TestOptions::default()`, because releases add fields.
 #[derive(Args, Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct TestOptions {
@@ -90,16 +87,14 @@ pub struct TestOptions {
     /// Check all reads against this consistency model or isolation level (see `list models`) [default: the claim of
     /// each read mode]
     #[arg(
-        long = "consistency",
-        visible_alias = "claim",
+        long,
         value_name = "MODEL",
         env = "SPLITBRAIN_CLAIM",
         hide_env = true,
         help_heading = "System",
         add = completion::model()
     )]
-    #[serde(alias = "consistency")]
-    pub claim: Option<String>,
+    pub consistency: Option<String>,
 
     /// Require this fraction of the requests to succeed: total, or a number from 0 to 1 [default: none]
     #[arg(
@@ -404,15 +399,13 @@ pub struct TestOptions {
     pub name: Option<String>,
     /// Record coverage (the message patterns between nodes around each fault) in sights.json
     #[arg(
-        long = "coverage",
-        visible_alias = "sights",
+        long,
         env = "SPLITBRAIN_SIGHTS",
         hide_env = true,
         value_parser = BoolishValueParser::new(),
         help_heading = "Run"
     )]
-    #[serde(alias = "coverage")]
-    pub sights: bool,
+    pub coverage: bool,
     /// Also print latencies and other statistics after a pass
     #[arg(
         long,
@@ -485,11 +478,6 @@ pub struct TestOptions {
     /// Break the cluster on purpose, as `doctor --controls` does
     #[arg(long, hide = true)]
     pub control: Option<Control>,
-    /// Unlike `#[non_exhaustive]`, this allows the struct update syntax in other crates.
-    #[doc(hidden)]
-    #[arg(skip)]
-    #[serde(skip)]
-    pub non_exhaustive: (),
 }
 
 impl TestOptions {
@@ -555,7 +543,7 @@ impl TestOptions {
             nodes: self.nodes.or(lower.nodes),
             observers: self.observers.or(lower.observers),
             read_mode: list(self.read_mode, lower.read_mode),
-            claim: self.claim.or(lower.claim),
+            consistency: self.consistency.or(lower.consistency),
             availability: self.availability.or(lower.availability),
             workload: self.workload.or(lower.workload),
             concurrency: self.concurrency.or(lower.concurrency),
@@ -586,7 +574,7 @@ impl TestOptions {
             check_time_limit: self.check_time_limit.or(lower.check_time_limit),
             seed: self.seed.or(lower.seed),
             name: self.name.or(lower.name),
-            sights: self.sights || lower.sights,
+            coverage: self.coverage || lower.coverage,
             verbose: self.verbose || lower.verbose,
             store: self.store.or(lower.store),
             writes_avoid_faults: self.writes_avoid_faults.or(lower.writes_avoid_faults),
@@ -596,7 +584,6 @@ impl TestOptions {
             build: self.build.or(lower.build),
             allow_external: self.allow_external,
             control: self.control.or(lower.control),
-            non_exhaustive: (),
         }
     }
 }
@@ -705,13 +692,5 @@ mod tests {
             .unwrap_err()
             .to_string();
         assert!(message.contains("nowhere.toml"), "{message}");
-    }
-
-    #[test]
-    fn a_file_accepts_current_and_released_names() {
-        for text in ["consistency = 'x'\ncoverage = true", "claim = 'x'\nsights = true"] {
-            let options = file(text).unwrap();
-            assert_eq!((options.claim.as_deref(), options.sights), (Some("x"), true));
-        }
     }
 }

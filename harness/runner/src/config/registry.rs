@@ -34,20 +34,11 @@ pub fn registry() -> &'static Registry {
     INSTALLED.get_or_init(Registry::default)
 }
 
-/// Whether the catalog has a system of this name. This parses none of its files.
-fn is_in_catalog(name: &str) -> bool {
-    CATALOG.iter().any(|(known, _)| *known == name)
-}
-
 impl Default for Registry {
     fn default() -> Self {
         Self {
             program: "splitbrain".to_owned(),
-            systems: splitbrain_systems::systems()
-                .iter()
-                .copied()
-                .filter(|system| !is_in_catalog(system.name()))
-                .collect(),
+            systems: splitbrain_systems::systems().to_vec(),
             with_catalog: OnceLock::new(),
             drivers: DRIVERS.to_vec(),
             workloads: WORKLOADS.iter().chain(OPT_IN_WORKLOADS).collect(),
@@ -61,7 +52,7 @@ impl Registry {
     /// Adds a system.
     #[must_use]
     pub fn with_system(mut self, system: &'static dyn System) -> Self {
-        self.systems.push(system.with_overrides());
+        self.systems.push(system);
         self
     }
 
@@ -100,7 +91,6 @@ impl Registry {
     }
 
     /// Sets the name of the program in the commands that repeat a run.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_program(self, name: &str) -> Self {
         Self {

@@ -54,11 +54,9 @@ pub fn repro(directory: &str) -> String {
 pub fn line(command: &str, arguments: &[(&'static str, String)]) -> String {
     let mut line = format!("{} {command}", program());
     for (flag, value) in arguments {
-        // The released name stays in `arguments`, from which a campaign derives the ids of its units.
-        let flag = if *flag == "claim" { "consistency" } else { flag };
         // Otherwise the value would be parsed as a positional argument, or as another flag.
         let is_attached =
-            [STOP_ON_VIOLATION, WRITES_AVOID_FAULTS, READ_COST].contains(&flag) || value.starts_with('-');
+            [STOP_ON_VIOLATION, WRITES_AVOID_FAULTS, READ_COST].contains(flag) || value.starts_with('-');
         let separator = if is_attached { '=' } else { ' ' };
         line += &format!(" --{flag}{separator}{}", quoted(value));
     }
@@ -97,7 +95,7 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
     }
     let overridden = test.read_modes.iter().find(|mode| mode.claim_overridden);
     if let Some(mode) = overridden.or(test.read_modes.first().filter(|_| test.exceeds_assumptions())) {
-        add("claim", test.full_claim(mode));
+        add("consistency", mode.full_claim());
     }
     if let Some(availability) = test.availability {
         add("availability", availability.to_string());

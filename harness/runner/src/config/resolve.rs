@@ -88,7 +88,7 @@ impl Request<'_> {
             self.workload.name
         };
         let optional = |what, span: Option<Span>| span.map(|span| positive(what, span)).transpose();
-        let mut test = Test {
+        Ok(Test {
             splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
             name: plain_name(
                 "run",
@@ -131,7 +131,7 @@ impl Request<'_> {
             schedule_file: options.schedule,
             control: options.control,
             speed: options.speed.unwrap_or_default(),
-            sights: options.sights,
+            sights: options.coverage,
             is_verbose: options.verbose,
             build_label: options.build.map(build_label).transpose()?,
             store: options.store.unwrap_or_else(|| STORE_DEFAULT.into()),
@@ -141,15 +141,13 @@ impl Request<'_> {
                 workload: self.workload.into(),
                 program: None,
             },
+            spec: spec.cloned().map(Box::new),
             // Later steps set the rest.
             command: String::new(),
-            own_system: None,
-            system_extensions: Default::default(),
             mutant: None,
             options: BTreeMap::new(),
             read_modes: Vec::new(),
             has_all_read_modes: false,
-            per_connection: Vec::new(),
             workload_reads: BTreeSet::new(),
             key_prefix: String::new(),
             allows_external: false,
@@ -170,9 +168,7 @@ impl Request<'_> {
             schedule: Schedule::default(),
             shrunk_from: None,
             shown_logs: ShownLogs::default(),
-        };
-        test.set_spec(spec.cloned());
-        Ok(test)
+        })
     }
 
     fn choose_faults(self, test: &mut Test) -> Result<()> {
@@ -198,10 +194,10 @@ impl Request<'_> {
             claims::keep_usable(system, &mut modes, self.workload);
         }
         modes = one_level(system, modes, are_named)?;
-        if options.claim.is_none() && voids_trust_in_clocks(system, &test.nemesis, &options.option) {
+        if options.consistency.is_none() && voids_trust_in_clocks(system, &test.nemesis, &options.option) {
             modes = without_trust_in_clocks(modes, are_named)?;
         }
-        if options.claim.is_none() && test.nemesis.contains(&FaultKind::Traitor) {
+        if options.consistency.is_none() && test.nemesis.contains(&FaultKind::Traitor) {
             modes = without_trust_in_nodes(system, modes, are_named)?;
         }
         Ok(modes)
@@ -234,15 +230,13 @@ impl Request<'_> {
     }
 
     fn choose_claims(self, test: &mut Test, modes: &[&'static ReadModeInfo]) -> Result<()> {
-        let (claim, are_named) = (self.options.claim.as_deref(), !self.options.read_mode.is_empty());
+        let (claim, are_named) = (
+            self.options.consistency.as_deref(),
+            !self.options.read_mode.is_empty(),
+        );
         test.read_modes = claims::judged(self.system, self.workload, modes, are_named, claim)?;
         test.has_all_read_modes =
             test.read_modes.len() == all_read_modes(self.system, test.observers as u16).count();
-        test.per_connection = (modes.iter())
-            .filter(|mode| claims::is_per_connection(mode, claim))
-            .filter(|mode| test.read_modes.iter().any(|checked| checked.name == mode.name))
-            .map(|mode| mode.name.to_owned())
-            .collect();
         Ok(())
     }
 
@@ -360,7 +354,7 @@ fn upgrade_target(target: String) -> String {
 }
 
 fn check_size(system: &dyn System, voters: u16, observers: u16) -> Result<()> {
-    if observers > 0 && !system.has_observers() {
+    if observers > 0 && !system.properties().has_observers {
         return Err(contradiction(format!(
             "{} does not support observers; omit --observers",
             system.name()
@@ -549,7 +543,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("test.json");
         let test = test("splitbrain run --system zab --read-mode local --claim session-per-connection");
-        assert!(test.is_per_connection(&test.read_modes[0]));
+        assert!(test.read_modes[0].per_connection);
         let json: serde_json::Value = serde_json::from_str(&test.to_json()).unwrap();
         assert_eq!(json["read_modes"][0]["per_connection"], true);
         std::fs::write(&path, test.to_json()).unwrap();

@@ -34,7 +34,6 @@ use splitbrain_reports::results::FaultRecord;
 use splitbrain_systems::input_file;
 
 use super::node_names::NodeNames;
-pub use crate::compat::results::recorded;
 use crate::failure::{Failure, Result};
 use crate::names;
 use crate::units::Span;

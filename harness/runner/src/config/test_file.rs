@@ -10,7 +10,8 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{DataModel, Header, VersionScope};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
-use splitbrain_systems::{Extensions, Maelstrom, PROGRAM, System, SystemFile, SystemSpec};
+use splitbrain_reports::migrate;
+use splitbrain_systems::{Maelstrom, PROGRAM, System, SystemSpec, catalog_spec};
 
 use super::availability::Availability;
 use super::catalog;
@@ -26,7 +27,7 @@ use crate::host::HostFacts;
 use crate::units::{Span, SpanRange, Timing};
 use crate::user_workload::{self, Program};
 use crate::workload::{
-    Mix, OPT_IN_WORKLOADS, OpGenerator, Operations, Spacing, WORKLOADS, Weights, Workload, default_load, ops,
+    Mix, OPT_IN_WORKLOADS, OpGenerator, Ops, Spacing, WORKLOADS, Weights, Workload, default_load, ops,
 };
 
 /// The configuration of one run, everything looked up and nothing left to default.
@@ -44,12 +45,9 @@ pub struct Test {
     pub seed: u64,
     /// The system.
     pub system: String,
-    /// The stored form of [`Self::spec`]: the keys of release 6a9949f.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub own_system: Option<SystemFile>,
-    /// The other keys of that file.
-    #[serde(default, skip_serializing_if = "Extensions::is_empty")]
-    pub system_extensions: Extensions,
+    /// The file that describes the system, as it was when the run was configured.
+    #[serde(rename = "own_system", default, skip_serializing_if = "Option::is_none")]
+    pub spec: Option<Box<SystemSpec>>,
     /// Its planted bug, without the system's name.
     pub mutant: Option<String>,
     /// The system's settings that differ from its own defaults.
@@ -65,10 +63,6 @@ pub struct Test {
     /// Whether those are all that the cluster has, so that `command` names none.
     #[serde(default)]
     pub has_all_read_modes: bool,
-    /// The names of the read modes whose claims hold only within a connection. Programs construct [`JudgedMode`], so it
-    /// cannot have this field. [`Test::to_json`] and [`Test::read`] store it as `per_connection` in each read mode.
-    #[serde(skip)]
-    pub(super) per_connection: Vec<String>,
     /// The fraction of requests that must succeed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub availability: Option<Availability>,
@@ -254,6 +248,22 @@ pub struct JudgedMode {
     /// Whether its clients ask observers.
     #[serde(default)]
     pub on_observers: bool,
+    /// Whether the claim holds only within a connection, so that a client is a new process after each reconnect or move.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub per_connection: bool,
+}
+
+impl JudgedMode {
+    /// Whether it claims a session guarantee that a client keeps when it changes servers.
+    pub(crate) fn claims_sessions(&self) -> bool {
+        !self.per_connection && self.claim.parse().is_ok_and(Consistency::is_session_model)
+    }
+
+    /// Its claim as `--consistency` takes it.
+    pub(crate) fn full_claim(&self) -> String {
+        let suffix = if self.per_connection { PER_CONNECTION } else { "" };
+        format!("{}{suffix}", self.claim)
+    }
 }
 
 /// Where one thread is, by names.
@@ -278,18 +288,22 @@ impl Test {
         };
         let text = fs::read_to_string(path).map_err(|error| fail(String::new(), &error))?;
         not_newer(path, &text)?;
-        let stored: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
-        let mut test: Self = serde_json::from_str(&text).map_err(|error| {
-            let failure = fail(format!(":{}:{}", error.line(), error.column()), &error);
-            with_program_hint(failure, stored["command"].as_str().unwrap_or_default())
-        })?;
-        for (index, mode) in test.read_modes.iter().enumerate() {
-            if stored["read_modes"][index]["per_connection"] == true {
-                test.per_connection.push(mode.name.clone());
-            }
-        }
-        test.upgrade(&stored);
-        Ok(test)
+        let mut stored: serde_json::Value = serde_json::from_str(&text)
+            .map_err(|error| fail(format!(":{}:{}", error.line(), error.column()), &error))?;
+        migrate::test(&mut stored, |system| {
+            let spec = catalog_spec(system)?.ok().filter(SystemSpec::has_server)?;
+            serde_json::to_value(spec).ok()
+        });
+        Self::deserialize(&stored).map_err(|error| {
+            let command = stored["command"].as_str().unwrap_or_default();
+            with_program_hint(fail(String::new(), &error), command)
+        })
+    }
+
+    /// The file that describes its system, if there is one.
+    #[must_use]
+    pub fn spec(&self) -> Option<&SystemSpec> {
+        self.spec.as_deref()
     }
 
     /// The system under test. A system file counts as it was when the run was configured.
@@ -343,41 +357,7 @@ impl Test {
     /// Never: all fields can be written as JSON.
     #[must_use]
     pub fn to_json(&self) -> String {
-        let text = if self.per_connection.is_empty() {
-            // Unlike a `Value`, this keeps the order of the fields.
-            serde_json::to_string_pretty(self)
-        } else {
-            serde_json::to_value(self).and_then(|mut json| {
-                for (index, mode) in self.read_modes.iter().enumerate() {
-                    if self.is_per_connection(mode) {
-                        json["read_modes"][index]["per_connection"] = true.into();
-                    }
-                }
-                serde_json::to_string_pretty(&json)
-            })
-        };
-        text.expect("a test is plain data") + "\n"
-    }
-
-    /// Whether the claim of a read mode holds only within a connection, so that a client is a new process after each
-    /// reconnect or move.
-    pub(crate) fn is_per_connection(&self, mode: &JudgedMode) -> bool {
-        self.per_connection.contains(&mode.name)
-    }
-
-    /// Whether a read mode claims a session guarantee that a client keeps when it changes servers.
-    pub(crate) fn claims_sessions(&self, mode: &JudgedMode) -> bool {
-        !self.is_per_connection(mode) && mode.claim.parse().is_ok_and(Consistency::is_session_model)
-    }
-
-    /// The claim of a read mode as `--consistency` takes it.
-    pub(crate) fn full_claim(&self, mode: &JudgedMode) -> String {
-        let suffix = if self.is_per_connection(mode) {
-            PER_CONNECTION
-        } else {
-            ""
-        };
-        format!("{}{suffix}", mode.claim)
+        serde_json::to_string_pretty(self).expect("a test is plain data") + "\n"
     }
 
     /// The system's program, where it is not the installed one.
@@ -395,13 +375,13 @@ impl Test {
     }
 
     /// The workload's ops, where these are none of registers.
-    pub fn ops(&self) -> Option<&'static Operations> {
+    pub fn ops(&self) -> Option<&'static Ops> {
         self.workload().ok()?.ops
     }
 
     /// How many ops there are of each kind: those without any are not missed.
     pub fn weights(&self) -> Weights {
-        let weights = self.ops().map_or(self.mix.weights, Operations::weights);
+        let weights = self.ops().map_or(self.mix.weights, Ops::weights);
         Weights {
             write: weights.write.max((!self.workload_reads.is_empty()).into()),
             ..weights
@@ -444,7 +424,6 @@ impl Test {
     }
 
     /// Whether it has the default schedule, whose faults wait for the cluster.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_paced(&self) -> bool {
         self.is_paced
@@ -458,7 +437,6 @@ impl Test {
     }
 
     /// Whether its registers get the [default load](default_load()), instead of the keys of its mix.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_default_load(&self) -> bool {
         self.has_default_keys && self.has_unchanged_keys()

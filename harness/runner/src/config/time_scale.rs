@@ -171,7 +171,7 @@ pub fn stretch(schedule: &mut Schedule, factor: f64) {
 fn others_are_a_quorum(system: &dyn System, test: &Test) -> bool {
     let voters = test.layout().voters;
     let spans_objects = test.ops().is_some_and(|ops| ops.model.spans_objects());
-    let quorum = system.write_quorum(
+    let quorum = (system.properties().write_quorum)(
         u16::try_from(voters).unwrap_or(u16::MAX),
         spans_objects,
         &test.options,

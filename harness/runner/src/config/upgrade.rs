@@ -61,7 +61,7 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
     }
     new.name().clone_into(&mut upgraded.system);
     upgraded.resolved = Resolved::default();
-    upgraded.set_spec(new.spec().cloned());
+    upgraded.spec = new.spec().cloned().map(Box::new);
     Ok(Some(upgraded))
 }
 

@@ -14,7 +14,6 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
-use crate::compat::results::with_effects;
 use crate::failure::{Failure, Result};
 
 /// `nemesis.jsonl`, and the faults so far.
@@ -169,9 +168,6 @@ impl NemesisLog {
                     fault.unsynced_nodes = effects.unsynced_nodes.iter().map(Node::to_string).collect();
                     let losses = effects.data_losses.into_iter();
                     fault.data_losses = losses.map(|(node, text)| (node.to_string(), text)).collect();
-                    if !has_effects && matches!(fault.kind.parse(), Ok(FaultKind::Custom(_))) {
-                        *fault = with_effects(std::mem::take(fault));
-                    }
                 }
                 self.write(&NemesisEvent::Stop {
                     time: stop_ns,

@@ -92,10 +92,8 @@ impl Clients {
             let mode = &test.read_modes[place.read_mode];
             // Only a client that moves tests its session across servers. Read-only clients stay, to observe an isolated node.
             // If that node must stay idle, all clients stay, because opening a session is a write.
-            let moves = system.has_sessions()
-                && test.claims_sessions(mode)
-                && !place.reader
-                && !test.writes_avoid_faults;
+            let moves =
+                system.has_sessions() && mode.claims_sessions() && !place.reader && !test.writes_avoid_faults;
             let every = (test.move_every.map(|every| every.0)).or(moves.then_some(MOVE_INTERVAL));
             // A client that left the spare node would never return to it.
             let every = every.filter(|_| !test.is_spare(place.node));
@@ -111,7 +109,7 @@ impl Clients {
                 has_versions: catalog::versions(system) != Some(VersionScope::None),
                 greeting: test.greeting(),
             })
-            .per_connection(test.is_per_connection(mode))
+            .per_connection(mode.per_connection)
             .multiplexed(Profile::of(system).multiplexes || test.maelstrom().is_some());
             let client = Client::new(Thread(thread), place, session, Arc::clone(load));
             tasks.spawn(client.run(stopped.clone()));

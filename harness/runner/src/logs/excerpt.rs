@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 use splitbrain_reports::event_log::{Entry, Excerpt, Row};
 
-use super::{events, pattern, source};
+use super::{pattern, source, timeline};
 use crate::store::{RunFolder, compaction};
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -63,7 +63,7 @@ pub(crate) fn passing_patterns(run: &RunFolder) -> HashSet<u64> {
     let mut patterns = HashSet::new();
     for entry in passing
         .take(PASSING_RUNS_MAX)
-        .flat_map(|run| events(&run, None, &[], std::iter::empty()))
+        .flat_map(|run| timeline(&run, None, &[], std::iter::empty()))
     {
         if patterns.len() < PATTERNS_MAX {
             patterns.insert(pattern::of(&entry.text));

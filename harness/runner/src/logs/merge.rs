@@ -8,11 +8,11 @@ use std::iter;
 use std::path::Path;
 
 use splitbrain_reports::event_log::Entry;
+use splitbrain_reports::migrate;
 use splitbrain_reports::results::{CounterexampleOp, FaultRecord, NemesisEvent, RunResults};
 
 use super::follower::clean;
 use super::source;
-use crate::compat::results::with_effects;
 use crate::store::RunFolder;
 
 /// No stored line is longer, even if every character is escaped.
@@ -175,7 +175,7 @@ fn of_harness(results: Option<&RunResults>, nemesis: &[NemesisEvent]) -> Vec<Ent
                 };
                 let record = results.and_then(|results| results.faults.iter().find(|it| it.id == *id));
                 let record = record.cloned().unwrap_or_else(|| {
-                    with_effects(FaultRecord {
+                    migrate::fault(FaultRecord {
                         evidence: evidence.clone(),
                         ..FaultRecord::default()
                     })

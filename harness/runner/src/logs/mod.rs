@@ -10,7 +10,6 @@ pub(crate) mod merge;
 pub(crate) mod operations;
 mod pattern;
 
-pub use crate::compat::results::events;
 pub use merge::{timeline, untimed_lines};
 pub use operations::of_key;
 

@@ -18,7 +18,6 @@ use std::sync::{Mutex, PoisonError};
 
 use splitbrain_drivers::secrets::redact;
 
-pub use crate::compat::results::{badge, rejection, summary, summary_with};
 pub use assessment::{findings, limits};
 pub use cause::events;
 pub(crate) use escape::is_unprintable;
@@ -27,7 +26,6 @@ pub use normalize::normalized;
 pub(crate) use normalize::without_path_delimiters;
 pub use prose::{breaks, broken, counterexample};
 pub use style::{claim_badge, claim_glyph, error_badge, results_badge, run_badge};
-pub use summary::run_summary;
 pub(crate) use summary::summarize;
 pub use table::Table;
 pub use wrap::{paragraph, shortened, wrap};

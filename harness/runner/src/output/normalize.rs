@@ -27,7 +27,6 @@ fn regex(pattern: &str) -> Regex {
 }
 
 /// A message without secrets, colors, numbers, dates, directories and padding, so that it is the same in every run.
-#[doc(hidden)]
 #[must_use]
 pub fn normalized(message: &str) -> String {
     // A secret would no longer be recognized afterward.

@@ -12,12 +12,7 @@ use super::wrap::{paragraph, wrap};
 use super::{Table, claim_glyph, counterexample, results_badge};
 
 /// The end of a run in the terminal: verdict, claims, faults, and where everything is.
-#[must_use]
-pub fn run_summary(results: &RunResults, cause: &Cause, folder: &Path, width: usize) -> String {
-    summarize(results, cause, folder, true, width)
-}
-
-/// The same, with or without the latencies and the other statistics that the report has too.
+/// The latencies and other statistics are optional, because the report has them too.
 pub(crate) fn summarize(
     results: &RunResults,
     cause: &Cause,
@@ -278,7 +273,7 @@ mod tests {
     use super::*;
 
     fn summary(results: &RunResults, directory: &Path, width: usize) -> String {
-        run_summary(results, &Cause::default(), directory, width)
+        summarize(results, &Cause::default(), directory, true, width)
     }
 
     #[test]
@@ -313,6 +308,7 @@ again   splitbrain run --seed 7
             read_mode: read_mode.into(),
             claim: claim.into(),
             claim_overridden: false,
+            lacks_operations: false,
             promise: String::new(),
             verdict,
             reason: String::new(),

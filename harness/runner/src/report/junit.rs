@@ -139,6 +139,7 @@ mod tests {
             read_mode: read_mode.into(),
             claim: "linearizable".into(),
             claim_overridden: false,
+            lacks_operations: false,
             promise: String::new(),
             verdict,
             reason: "process 5 read <3> ]]> \x1b]0;title\x07 \u{fffe}".into(),

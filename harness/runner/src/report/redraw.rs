@@ -7,7 +7,6 @@ use splitbrain_reports::results::RunResults;
 use super::write;
 use crate::check::RunHistory;
 use crate::check::long::Long;
-pub use crate::compat::results::results;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::history::read_nemesis;

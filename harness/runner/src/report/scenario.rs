@@ -5,7 +5,6 @@ use splitbrain_reports::event_log::Cause;
 use splitbrain_reports::results::{FaultRecord, RunResults};
 
 use super::cause::named_faults;
-pub use crate::compat::results::{last_fault_before_failure, scenario};
 
 /// More faults make no readable sentence. `shrink` removes those that do not matter.
 const FAULTS_MAX: usize = 12;
@@ -54,7 +53,6 @@ fn sentence(results: &RunResults, faults: &[FaultRecord]) -> Option<String> {
 }
 
 /// The faults that the explanation of a run names, if it names any.
-#[doc(hidden)]
 #[must_use]
 pub fn describe_named_faults(results: &RunResults, cause: &Cause) -> Option<String> {
     let named = named_faults(cause, results);

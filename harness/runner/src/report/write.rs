@@ -11,7 +11,6 @@ use splitbrain_reports::{RunData, plot_run, render_run};
 use super::cause;
 use crate::check::RunHistory;
 use crate::check::results::stale_reads;
-pub use crate::compat::results::{write_report, write_results};
 use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::logs::operations;

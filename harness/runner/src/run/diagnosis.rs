@@ -21,7 +21,6 @@ use super::{enter_sandbox, no_sandbox, preflight, record, used};
 use crate::cluster::crashes::{self, Symptoms};
 use crate::cluster::deployment::Kind;
 use crate::cluster::view::View;
-pub use crate::compat::run_options::{diagnose, diagnose_with, tests};
 use crate::config::options::TestOptions;
 use crate::config::test_file::Test;
 use crate::config::{self, catalog, claims};

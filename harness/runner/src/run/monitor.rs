@@ -68,7 +68,7 @@ impl Stage<'_> {
         let started = Instant::now();
         let unwatched = self.cluster.processes().with_unwatched_processes();
         self.log.state().unwatched = unwatched;
-        let era = self.system.era();
+        let era = self.system.properties().era;
         let mut interrupted = self.interrupted.clone();
         let mut ticks = ticks();
         let mut ok_before = 0;

@@ -90,7 +90,6 @@ impl RunFolder {
     }
 
     /// While this file exists in a store, its runs end their faults and their load, and then finish as usual.
-    #[doc(hidden)]
     #[must_use]
     pub fn end_of_load(store: &Path) -> PathBuf {
         store.join("end-of-load")

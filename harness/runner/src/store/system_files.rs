@@ -228,7 +228,6 @@ fn mentioned(own: &SystemSpec, path: &Path, text: &str) -> Vec<PathBuf> {
 ///
 /// # Errors
 /// [`Failure::Input`] if the content of a file was not stored, or its name leads outside the system's directory.
-#[doc(hidden)]
 pub fn restore(test: &mut Test, run: &RunFolder, parent: &Path) -> Result<()> {
     let (Some(mut spec), Some(files)) = (test.spec().cloned(), stored(run)) else {
         return Ok(());
@@ -300,7 +299,7 @@ pub fn restore(test: &mut Test, run: &RunFolder, parent: &Path) -> Result<()> {
     if let Some(workload) = spec.workload_file() {
         crate::output::note(&format!("note: the workload is {}", workload.display()));
     }
-    test.set_spec(Some(spec));
+    test.spec = Some(Box::new(spec));
     Ok(())
 }
 
@@ -340,7 +339,7 @@ pub fn keep_system(test: &mut Test, folder: &Path) -> Result<()> {
         fs::create_dir_all(folder).map_err(|error| Failure::not_writable(folder, &error))?;
         RunFolder::write(&path, spec.to_toml().as_bytes())?;
         spec.file = path;
-        test.set_spec(Some(spec));
+        test.spec = Some(Box::new(spec));
     }
     Ok(())
 }

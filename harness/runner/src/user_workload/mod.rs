@@ -26,7 +26,7 @@ use self::process::{Launch, Process};
 use crate::failure::{Failure, Result};
 use crate::workload::checker::{Checker, Verdict};
 use crate::workload::ops::{self, Effect, OWN_RULE};
-use crate::workload::{Mix, Model, OpGenerator, Operations, Workload};
+use crate::workload::{Mix, Model, OpGenerator, Ops, Workload};
 
 /// The default rate. The search asks the program about every step, so it is slower than with a built-in model.
 const RATE: f64 = 200.0;
@@ -85,7 +85,7 @@ impl Program {
     }
 
     pub(crate) fn workload(&'static self) -> &'static Workload {
-        let operations = Operations {
+        let operations = Ops {
             generator: |_, _| Box::new(Generator::new(Err(NOT_STARTED.to_owned()), 0, None)),
             model: Model::Custom(self),
             claim: OWN_RULE,

@@ -7,8 +7,6 @@ use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{Claim, ClaimVerdict, FaultRecord, RunResults, RunVerdict};
 use splitbrain_systems::System;
 
-pub use crate::compat::verdict::run_verdict;
-
 /// Part of the reason of a run that a signal ended early.
 pub const INTERRUPTED: &str = "the run was interrupted";
 
@@ -107,6 +105,7 @@ mod tests {
             read_mode: read_mode.into(),
             claim: "linearizable".into(),
             claim_overridden: false,
+            lacks_operations: false,
             promise: String::new(),
             verdict,
             reason: "because".into(),
@@ -117,6 +116,23 @@ mod tests {
             staleness: StalenessFigures::default(),
             read_latency_ms: LatencyMs::default(),
         }
+    }
+
+    fn run_verdict(
+        claims: &[Claim],
+        errors: &[String],
+        gaps: &[String],
+        stakes: Stakes,
+        interrupted: bool,
+    ) -> (RunVerdict, String) {
+        let gaps = gaps
+            .iter()
+            .map(|it| splitbrain_reports::assessment::Gap::new("unknown", it, None));
+        let mut assessment = Assessment::default();
+        assessment.findings = findings::of_claims(claims);
+        assessment.errors = errors.to_vec();
+        assessment.gaps = findings::gaps(claims, gaps.collect(), interrupted);
+        decide(&assessment, claims.len(), stakes)
     }
 
     fn verdict(

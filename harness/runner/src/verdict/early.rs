@@ -138,7 +138,6 @@ impl Early {
 
 impl Test {
     /// Applies the default of `run` for `--stop-on-violation`.
-    #[doc(hidden)]
     pub fn stop_when_decided(&mut self) {
         self.stops_when_decided = self.is_decided_by_a_violation();
         self.command = rerun::command(self, self.has_all_read_modes);

@@ -49,6 +49,7 @@ pub(crate) fn claims(system: &str, assertions: &[Assertion]) -> Vec<Claim> {
         read_mode: subject,
         claim: SATISFIED.to_owned(),
         claim_overridden: false,
+        lacks_operations: false,
         promise: "no assertion or test command fails".to_owned(),
         verdict,
         reason,

@@ -46,31 +46,3 @@ fn each_phase_imports_only_earlier_ones() {
 fn the_studies_have_no_cycle() {
     assert_order("../studies/src", &["executor", "shrink", "hunt", "campaign"]);
 }
-
-#[test]
-fn only_compat_uses_the_adapters() {
-    let adapters = [
-        "CompareOptions",
-        "Definition",
-        "ExtraRunOptions",
-        "RunReport",
-        "ScenarioOptions",
-        "compare_with",
-        "diagnose_with",
-        "resolve_with",
-        "run_page_with",
-        "summary_with",
-    ];
-    for (path, text) in ["src", "../studies/src", "../src"]
-        .into_iter()
-        .flat_map(|it| sources(it.as_ref()))
-    {
-        let lines = text.lines().filter(|line| !line.starts_with("pub use"));
-        let used = lines.flat_map(words).find(|word| adapters.contains(word));
-        assert!(
-            used.is_none() || path.iter().any(|it| it == "compat"),
-            "{} uses {used:?}",
-            path.display()
-        );
-    }
-}

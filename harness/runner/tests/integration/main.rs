@@ -1,5 +1,4 @@
 //! Tests of the runner as a whole.
 
 mod layout;
-mod overrides;
 mod workloads;

@@ -13,7 +13,7 @@ use splitbrain_runner::history::{Buffer, Event, Response};
 use splitbrain_service::forms::{Asked, asked};
 use splitbrain_service::objects::Refused;
 use splitbrain_service::{Answer, Command, Registers};
-use splitbrain_workloads::ops::Operations;
+use splitbrain_workloads::ops::Ops;
 use splitbrain_workloads::{Thread, WORKLOADS, Workload};
 
 /// The answer of a perfect service, which refuses a lock that is held.
@@ -27,7 +27,7 @@ fn serve(state: &mut Registers, version: u64, request: &Map<String, Value>) -> O
 }
 
 /// Three threads, one op after the other, and the last ops of each: the history in JSON.
-fn play(workload: &Workload, ops: &Operations, seed: u64) -> String {
+fn play(workload: &Workload, ops: &Ops, seed: u64) -> String {
     let mut generator = (ops.generator)(&(workload.mix)(), seed);
     let header = Header {
         nodes: vec!["n1".into()],

@@ -51,7 +51,7 @@ impl Relocation {
 
 /// Relocates the options of a test, and rewrites its system file, which must be a copy.
 pub(super) fn relocate(test: &mut Test, repository: &Repository, bad: &str, worktree: &Path) -> Result<()> {
-    let spec = test.spec().filter(|spec| spec.path().is_some());
+    let spec = test.spec.as_deref().filter(|spec| spec.path().is_some());
     let mut root = repository.root.as_path();
     if let Some(directory) = spec
         .map(|spec| &spec.folder)

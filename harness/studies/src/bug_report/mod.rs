@@ -2,7 +2,6 @@
 //!
 //! Everything that comes from a node, a history or a user's file is escaped, so that it renders as text.
 
-#[doc(hidden)]
 pub mod archive;
 mod reproduction;
 
@@ -447,6 +446,7 @@ mod tests {
             read_mode: "log".to_owned(),
             claim: "linearizable".to_owned(),
             claim_overridden: false,
+            lacks_operations: false,
             promise: "linearizable".to_owned(),
             verdict: ClaimVerdict::Invalid,
             reason: String::new(),

@@ -48,9 +48,9 @@ pub(crate) struct Occurrence {
     /// The source line of a crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) location: Option<String>,
-    /// Unused. It keeps the hashes of the events of release 4c60f84.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) companions: Vec<Symptom>,
+    /// The ID under which its bug was reported, if that is not the ID of its symptom.
+    #[serde(skip)]
+    pub(crate) reported_id: Option<String>,
     /// Whether it is a crash before the load began.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_failed_start: bool,
@@ -66,7 +66,7 @@ impl Occurrence {
             preceding,
             suspects,
             location: None,
-            companions: Vec::new(),
+            reported_id: None,
             is_failed_start: false,
         }
     }

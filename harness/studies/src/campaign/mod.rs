@@ -18,7 +18,6 @@ mod storage;
 mod synthetic;
 mod tracking;
 
-// The public modules have their released names.
 pub use self::execution::{nightly, run};
 pub use self::output::{dashboard as page, formats as outputs, report, summary as findings};
 pub use self::planning::{file, partition, plan, planned_file};

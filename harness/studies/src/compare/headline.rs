@@ -1,6 +1,6 @@
 //! The verdict of a comparison, and the sentence that says how far it can be trusted.
 
-use splitbrain_reports::comparison::{DetailedComparison, Run};
+use splitbrain_reports::comparison::{Comparison, Run};
 use splitbrain_reports::results::RunVerdict;
 
 use super::scenarios::Column;
@@ -58,7 +58,7 @@ pub(super) fn verdict(runs: &[Run], columns: &[Column], planned: usize) -> (RunV
 }
 
 /// The rest of that sentence: what was not tested, and how many runs `overloaded` the host.
-pub(super) fn qualifications(comparison: &DetailedComparison, overloaded: usize) -> String {
+pub(super) fn qualifications(comparison: &Comparison, overloaded: usize) -> String {
     let untested = comparison.gaps().count() as u64;
     let mut runs = comparison
         .runs

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_reports::comparison::{Cell, DetailedComparison, Outcome, Scenario};
+use splitbrain_reports::comparison::{Cell, Comparison, Outcome, Scenario};
 use splitbrain_reports::results::ClaimVerdict;
 
 use crate::output::{Table, claim_glyph, wrap};
@@ -20,7 +20,7 @@ const EXCUSED: (&str, &str) = ("*", "outside its assumption");
 const VIOLATED: (&str, &str) = ("✗", "violates the claim");
 
 /// The matrix and its legend; empty if no scenario injected faults.
-pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
+pub(super) fn text(comparison: &Comparison, width: usize) -> String {
     // The overview has the result of the long partition, and the line has no room for it.
     let is_shown = |it: &&Scenario| {
         it.name != super::Scenario::LongPartition.name()

@@ -23,15 +23,12 @@ mod pool;
 mod scenarios;
 mod table;
 
-pub use crate::compat::options::{CompareOptions, ScenarioOptions, compare, compare_with};
 pub use options::ComparisonOptions;
 pub use scenarios::Scenario;
 
 use std::time::Duration;
 
-use splitbrain_reports::comparison::{
-    Comparison, DetailedComparison, Run, Setting, detailed_comparison_page,
-};
+use splitbrain_reports::comparison::{Comparison, Run, Setting, comparison_page};
 use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
 
 use self::child_run::{Assessments, ChildRun};
@@ -127,7 +124,7 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
 ///
 /// # Errors
 /// [`Failure::Host`] if it cannot be written.
-fn draw(folder: &ComparisonFolder, comparison: &DetailedComparison) -> Result<()> {
+fn draw(folder: &ComparisonFolder, comparison: &Comparison) -> Result<()> {
     let is_there = |page: &String| folder.path().join(page).is_file();
     let mut comparison = comparison.clone();
     for run in &mut comparison.runs {
@@ -149,7 +146,7 @@ fn draw(folder: &ComparisonFolder, comparison: &DetailedComparison) -> Result<()
             example.report = example.report.take().filter(is_there);
         }
     }
-    RunFolder::write(&folder.page(), detailed_comparison_page(&comparison).as_bytes())
+    RunFolder::write(&folder.page(), comparison_page(&comparison).as_bytes())
 }
 
 /// Draws the page again from what the folder holds.
@@ -162,7 +159,7 @@ pub fn redraw(folder: &ComparisonFolder) -> Result<()> {
     let text = std::fs::read_to_string(&path).map_err(|error| fail(&error))?;
     draw(
         folder,
-        &serde_json::from_str(&text).map_err(|error| fail(&error))?,
+        &Comparison::from_json(&text).map_err(|error| fail(&error))?,
     )
 }
 
@@ -315,7 +312,7 @@ impl<'a> Field<'a> {
         plan.entrants.iter().enumerate().filter_map(subject).collect()
     }
 
-    fn finish(self, started: &str, columns: Vec<Column>) -> Result<DetailedComparison> {
+    fn finish(self, started: &str, columns: Vec<Column>) -> Result<Comparison> {
         let Self {
             plan,
             pools,
@@ -332,7 +329,7 @@ impl<'a> Field<'a> {
         }
         notes.extend(pacing::note(plan, failovers_ms));
         notes.extend(pacing::changed_timeouts(plan));
-        let (mut settings, mut details, mut of_shared_faults) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut settings, mut of_shared_faults) = (Vec::new(), Vec::new());
         let smallest = plan.shapes.iter().map(|shape| shape.voters).min();
         for (shape, of_shape) in plan.shapes.iter().zip(&pools) {
             let of_size: &[Column] = if Some(shape.voters) == smallest {
@@ -350,16 +347,15 @@ impl<'a> Field<'a> {
                 if !columns.is_empty() {
                     of_shared_faults.extend(pool.rows(&[])?);
                 }
-                let (rows, mut of_rows): (Vec<_>, Vec<_>) = pool.rows(of_size)?.into_iter().unzip();
+                let mut rows = pool.rows(of_size)?;
                 let modes = entrant.modes_in(shape.observers);
-                for (row, details) in rows.iter().zip(&mut of_rows) {
-                    details.trusts_clocks = modes
+                for row in &mut rows {
+                    row.trusts_clocks = modes
                         .iter()
                         .any(|it| it.name == row.read_mode && it.trusts_clocks);
                 }
                 if !rows.is_empty() {
                     setting.rows.extend(rows);
-                    details.extend(of_rows);
                     setting.updates.push(pool.updates());
                 }
             }
@@ -377,7 +373,7 @@ impl<'a> Field<'a> {
             .map(|it| it.overloaded)
             .chain(columns.iter().map(|it| it.overloaded))
             .sum();
-        let base = Comparison {
+        let mut comparison = Comparison {
             verdict,
             reason,
             name: plan.name.clone(),
@@ -392,10 +388,9 @@ impl<'a> Field<'a> {
             runs,
             configuration: configuration(plan),
             notes,
+            scenarios: scenarios::matrix(&of_shared_faults, faults_scheduled > 0, columns),
+            assessments: child_run::conclude(assessments),
         };
-        let scenarios = scenarios::matrix(&of_shared_faults, faults_scheduled > 0, columns);
-        let mut comparison = DetailedComparison::new(base, scenarios, details);
-        comparison.assessments = child_run::conclude(assessments);
         let qualifications = headline::qualifications(&comparison, overloaded);
         comparison.reason += &qualifications;
         Ok(comparison)

@@ -150,7 +150,6 @@ pub struct ComparisonOptions {
     /// Number of runs per system and cluster size, each with a different seed
     #[arg(
         long = "runs",
-        visible_alias = "repeat",
         value_name = "N",
         default_value_t = 1,
         allow_negative_numbers = true,

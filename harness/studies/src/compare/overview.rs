@@ -1,13 +1,13 @@
 //! One row for each read mode, in the terminal: its guarantee, its assumption, its cost and its behavior in a minority.
 
-use splitbrain_reports::comparison::{DetailedComparison, Mode, modes};
+use splitbrain_reports::comparison::{Comparison, Mode, modes};
 use splitbrain_reports::results::ClaimVerdict;
 
 use crate::output::{Table, claim_glyph, wrap};
 
 const UNKNOWN: &str = "–";
 
-pub(super) fn text(comparison: &DetailedComparison, width: usize) -> String {
+pub(super) fn text(comparison: &Comparison, width: usize) -> String {
     let modes = modes(comparison);
     let has_costs = modes.iter().any(|it| !it.costs.is_empty());
     let has_partition = modes.iter().any(|it| it.serves_alone().is_some());

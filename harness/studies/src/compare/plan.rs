@@ -248,7 +248,9 @@ impl ComparisonOptions {
 
     /// Every size with every number of observers.
     fn shapes(&self, entrants: &[Entrant]) -> Result<Vec<Shape>> {
-        let can_observe = entrants.iter().any(|entrant| entrant.system.has_observers());
+        let can_observe = entrants
+            .iter()
+            .any(|entrant| entrant.system.properties().has_observers);
         let observers = match (self.observers.as_slice(), can_observe) {
             ([], true) => &[0, 1],
             ([], false) => &[0][..],
@@ -279,7 +281,7 @@ impl ComparisonOptions {
         let field: Vec<(usize, &Entrant, Vec<&'static ReadModeInfo>)> = entrants
             .iter()
             .enumerate()
-            .filter(|(_, entrant)| shape.observers == 0 || entrant.system.has_observers())
+            .filter(|(_, entrant)| shape.observers == 0 || entrant.system.properties().has_observers)
             .map(|(at, entrant)| (at, entrant, entrant.modes_in(shape.observers)))
             .filter(|(.., modes)| !modes.is_empty())
             .collect();

@@ -8,7 +8,7 @@ use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::lost_writes::{Lost, lost};
 use splitbrain_checker::staleness::{Staleness, staleness};
 use splitbrain_checker::versions::Ordered;
-use splitbrain_reports::comparison::{Example, Outcome as CellOutcome, Row, RowDetails, Updates};
+use splitbrain_reports::comparison::{Example, Outcome as CellOutcome, Row, Updates};
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs, RunResults};
 
 use super::available::{Counts, NearCuts};
@@ -290,7 +290,7 @@ impl Pool {
     ///
     /// # Errors
     /// [`Failure::Host`] if a history has to be read again, and cannot be.
-    pub(super) fn rows(&self, columns: &[Column]) -> Result<Vec<(Row, RowDetails)>> {
+    pub(super) fn rows(&self, columns: &[Column]) -> Result<Vec<Row>> {
         let judged = |(_, mode): &(usize, &ModePool)| !mode.judged.is_empty();
         let modes = self.modes.iter().enumerate().filter(judged);
         modes
@@ -298,7 +298,7 @@ impl Pool {
             .collect()
     }
 
-    fn row(&self, index: usize, mode: &ModePool, columns: &[Column]) -> Result<(Row, RowDetails)> {
+    fn row(&self, index: usize, mode: &ModePool, columns: &[Column]) -> Result<Row> {
         let claim = &mode.judged[0].claim;
         let (mut verdict, mut reason) = verdict(&mode.judged);
         let mut anomaly = mode.judged.iter().find_map(|run| run.claim.anomaly.clone());
@@ -320,10 +320,7 @@ impl Pool {
         let reads = &mode.of_load.reads;
         let ms: Vec<f64> = reads.iter().map(|read| read.ms_behind()).collect();
         let versions: Vec<f64> = reads.iter().map(|read| read.versions_behind as f64).collect();
-        let mut details = RowDetails::default();
-        (details.anomaly, details.clients_moved) = (anomaly, have_moved);
-        details.overloaded = self.overloaded > 0;
-        let row = Row {
+        Ok(Row {
             contestant: self.label.clone(),
             read_mode: claim.read_mode.clone(),
             claim: claim.claim.clone(),
@@ -342,8 +339,11 @@ impl Pool {
             staleness_versions_ccdf: ccdf(versions),
             stale_example: mode.stale_example.clone(),
             counterexample,
-        };
-        Ok((row, details))
+            anomaly,
+            clients_moved: have_moved,
+            trusts_clocks: false,
+            overloaded: self.overloaded > 0,
+        })
     }
 
     fn latency(&self, kind: usize) -> LatencyMs {
@@ -462,6 +462,7 @@ mod tests {
                 read_mode: "lease".into(),
                 claim: "linearizable".into(),
                 claim_overridden: false,
+                lacks_operations: false,
                 promise: String::new(),
                 verdict,
                 reason: format!("because of {seed}"),

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use splitbrain_reports::comparison::{
-    Availability, Comparison, DetailedComparison, Row, SLOTS_MIN, Setting, Slots, Updates, findings,
-    model_held,
+    Availability, Comparison, Row, SLOTS_MIN, Setting, Slots, Updates, findings, model_held,
 };
 use splitbrain_reports::results::{ClaimVerdict, LatencyMs};
 
@@ -21,7 +20,7 @@ const LEGEND: &str = "maj, min: availability on the majority and minority side o
 const BADGE_WIDTH: usize = 8;
 
 /// The end of a comparison: the verdict, the tables and the path of the report.
-pub(super) fn text(comparison: &DetailedComparison, page: &Path, width: usize) -> String {
+pub(super) fn text(comparison: &Comparison, page: &Path, width: usize) -> String {
     let mut text = format!(
         "{}  {}\n{}\n",
         run_badge(comparison.verdict),
@@ -46,7 +45,7 @@ pub(super) fn text(comparison: &DetailedComparison, page: &Path, width: usize) -
 }
 
 /// The results of the scenarios, which replace the detailed tables.
-fn summary(comparison: &DetailedComparison, width: usize) -> String {
+fn summary(comparison: &Comparison, width: usize) -> String {
     let untested = comparison
         .untested()
         .into_iter()
@@ -61,7 +60,7 @@ fn summary(comparison: &DetailedComparison, width: usize) -> String {
 }
 
 /// The tables for each shape of the cluster.
-fn details(comparison: &DetailedComparison, width: usize) -> String {
+fn details(comparison: &Comparison, width: usize) -> String {
     let mut text = String::new();
     for setting in &comparison.settings {
         let of_registers = if setting.tells_staleness() {
@@ -73,14 +72,10 @@ fn details(comparison: &DetailedComparison, width: usize) -> String {
         text += &format!(
             "\n{}\n\n{}{legend}\n\n",
             setting.describe(),
-            rows(comparison, setting).render(width)
+            rows(setting).render(width)
         );
         text += &format!("{}\n", latencies(setting).render(width));
-        if setting
-            .rows
-            .iter()
-            .any(|row| comparison.details(setting, row).overloaded)
-        {
+        if setting.rows.iter().any(|row| row.overloaded) {
             text += &paragraph(
                 "The host was overloaded, so these times and shares describe this machine.",
                 0,
@@ -98,7 +93,7 @@ fn details(comparison: &DetailedComparison, width: usize) -> String {
 }
 
 /// What the tables show, in a few lines.
-fn conclusion(comparison: &DetailedComparison, width: usize) -> String {
+fn conclusion(comparison: &Comparison, width: usize) -> String {
     let rows = || comparison.settings.iter().flat_map(|setting| &setting.rows);
     let modes = |title: &str, has: &dyn Fn(&Row) -> bool, others: BTreeSet<(&str, &str)>| {
         let names: BTreeSet<String> = rows()
@@ -128,7 +123,7 @@ fn conclusion(comparison: &DetailedComparison, width: usize) -> String {
     let is_overloaded = |label: &str| {
         comparison.settings.iter().any(|setting| {
             let mut rows = setting.rows.iter();
-            rows.any(|row| row.contestant == label && comparison.details(setting, row).overloaded)
+            rows.any(|row| row.contestant == label && row.overloaded)
         })
     };
     let reliable = comparison
@@ -170,7 +165,7 @@ fn title(comparison: &Comparison) -> String {
     )
 }
 
-fn rows(comparison: &DetailedComparison, setting: &Setting) -> Table {
+fn rows(setting: &Setting) -> Table {
     let tells_staleness = setting.tells_staleness();
     let mut table = Table::new().text("read mode").text("claim");
     if tells_staleness {
@@ -182,7 +177,7 @@ fn rows(comparison: &DetailedComparison, setting: &Setting) -> Table {
     }
     table = table.number("maj").number("min");
     for row in &setting.rows {
-        let clients_moved = comparison.details(setting, row).clients_moved;
+        let clients_moved = row.clients_moved;
         table.row(cells(row, clients_moved, tells_staleness));
     }
     table
@@ -308,7 +303,7 @@ fn millis(ms: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::comparison::{Contestant, RowDetails, Run};
+    use splitbrain_reports::comparison::{Contestant, Run};
     use splitbrain_reports::results::{ClaimVerdict, RunVerdict, StalenessFigures};
 
     use super::*;
@@ -350,6 +345,10 @@ mod tests {
             staleness_versions_ccdf: Vec::new(),
             stale_example: None,
             counterexample: None,
+            anomaly: None,
+            clients_moved: true,
+            trusts_clocks: false,
+            overloaded: false,
         }
     }
 
@@ -359,7 +358,7 @@ mod tests {
             .into_iter()
             .map(|it| (it.summary.clone(), crate::samples::run(&[it])));
         for (sentence, results) in runs.chain([("lead term 7".to_owned(), crate::samples::warned())]) {
-            let mut comparison = DetailedComparison::from(comparison());
+            let mut comparison = comparison();
             let mut merged = Assessments::new();
             for (results, directory) in [(results, "first"), (crate::samples::run(&[]), "second")] {
                 let stored = Stored {
@@ -386,7 +385,7 @@ mod tests {
 
     #[test]
     fn a_violated_invariant_is_listed_with_the_violated_claims() {
-        let mut comparison = DetailedComparison::from(comparison());
+        let mut comparison = comparison();
         let mut all = crate::samples::findings();
         // A violation of a read mode, a failed recovery, and a crash.
         "leader-local".clone_into(&mut all[0].subject);
@@ -448,11 +447,13 @@ mod tests {
             runs: vec![run],
             configuration: Vec::new(),
             notes: Vec::new(),
+            scenarios: Vec::new(),
+            assessments: std::collections::BTreeMap::new(),
         }
     }
 
     fn plain(width: usize) -> String {
-        let text = text(&comparison().into(), Path::new("store/x/comparison.html"), width);
+        let text = text(&comparison(), Path::new("store/x/comparison.html"), width);
         anstream::adapter::strip_str(&text).to_string()
     }
 
@@ -525,9 +526,8 @@ quorum: –, without: –
             total: 50,
         };
         for is_overloaded in [false, true] {
-            let mut details = RowDetails::default();
-            details.overloaded = is_overloaded;
-            let comparison = DetailedComparison::new(base.clone(), Vec::new(), vec![details]);
+            let mut comparison = base.clone();
+            comparison.settings[0].rows[0].overloaded = is_overloaded;
             assert_eq!(
                 conclusion(&comparison, 200).contains("availability"),
                 !is_overloaded

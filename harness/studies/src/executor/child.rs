@@ -45,7 +45,7 @@ const INHERITED: &[&str] = &[
 ///
 /// # Errors
 /// [`Failure::Host`] if the path of this program is unknown.
-pub fn this_program() -> Result<Command> {
+pub(crate) fn this_program() -> Result<Command> {
     let program = std::env::current_exe()
         .map_err(|error| Failure::host(format!("cannot determine the path of this program: {error}")))?;
     Ok(command_of(&program))
@@ -116,9 +116,11 @@ pub(crate) struct Finished {
 
 /// The results of a run, and its directory.
 #[derive(Debug)]
-pub(crate) struct Stored {
-    pub(crate) results: RunResults,
-    pub(crate) directory: PathBuf,
+pub struct Stored {
+    /// The results.
+    pub results: RunResults,
+    /// The directory.
+    pub directory: PathBuf,
     /// How it loaded the host, if it was accelerated.
     pub(crate) acceleration: Option<Acceleration>,
     /// The accelerated run that it repeats.
@@ -179,7 +181,7 @@ pub(crate) fn parse_json<T: DeserializeOwned>(stdout: &[u8]) -> Option<T> {
 
 /// The last lines of a child's standard error.
 #[must_use]
-pub fn last_lines(stderr: &[u8]) -> String {
+pub(crate) fn last_lines(stderr: &[u8]) -> String {
     let text = String::from_utf8_lossy(stderr);
     let lines: Vec<&str> = text.lines().collect();
     lines[lines.len().saturating_sub(LINES_QUOTED)..].join("\n")

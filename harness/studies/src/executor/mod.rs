@@ -187,7 +187,7 @@ pub(crate) fn run_alone(command: &mut Command, what: &str) -> Result<Stored> {
 }
 
 /// The same without a repetition.
-pub(crate) fn run_once(command: &mut Command, what: &str) -> Result<Stored> {
+pub fn run_once(command: &mut Command, what: &str) -> Result<Stored> {
     let begun = Instant::now();
     let output = command.output().map_err(|error| cannot_start(&error))?;
     Finished {

@@ -231,9 +231,9 @@ impl Field {
     /// How many nodes have a vote, and how many have none.
     pub(super) fn cluster(&self, kinds: &[FaultKind], random: &mut Random) -> (u16, u16) {
         let voters = random.choose(&self.sizes);
-        let observers = self.system.has_observers()
+        let observers = self.system.properties().has_observers
             && match kinds.contains(&FaultKind::Membership) {
-                true => matches!(self.system.coming_and_going(), MembershipChanges::Observers),
+                true => matches!(self.system.properties().membership, MembershipChanges::Observers),
                 false => random.below(3) == 0,
             };
         (voters, u16::from(observers))

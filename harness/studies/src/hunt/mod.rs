@@ -151,7 +151,7 @@ pub struct HuntOptions {
     #[arg(long, value_name = "TIME", hide = true)]
     budget_after_finding: Option<Span>,
     /// Do not shrink the failing run
-    #[arg(long = "no-shrink", visible_alias = "whole")]
+    #[arg(long = "no-shrink")]
     whole: bool,
     /// Do not also search bundled protocols in the simulator
     #[arg(long)]

@@ -7,7 +7,6 @@ use splitbrain_reports::assessment::{Assessment, ClosedBy, Gap, Limit, Warning};
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use super::record::Record;
-use crate::check::claims::lacks_operations;
 use crate::executor::stalls::has_worked;
 use crate::exit::Exit;
 use crate::merged::Merged;
@@ -76,7 +75,7 @@ impl Observed {
     pub(super) fn add_complete(&mut self, results: &RunResults, directory: &Path) {
         let run = &results.assessment;
         let mut claims = results.claims.iter();
-        let undecided = claims.find(|it| it.verdict == ClaimVerdict::Unknown && !lacks_operations(it));
+        let undecided = claims.find(|it| it.verdict == ClaimVerdict::Unknown && !it.lacks_operations);
         let is_reported = !run.findings.is_empty() || run.gaps.iter().any(|it| it.name == HISTORY_CHECKED);
         if let Some(claim) = undecided.filter(|_| !is_reported) {
             let detail = format!("{} was not decided in a run: {}", claim.read_mode, claim.reason);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Serialize;
 use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::assessment::FindingKind;
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use published::WITHDRAWN;
@@ -211,7 +212,10 @@ fn run(
 }
 
 fn reproduces(bug: &KnownBug, results: &RunResults) -> bool {
-    results.assessment.confirmed().any(|it| bug.describes(it.kind))
+    results
+        .assessment
+        .confirmed()
+        .any(|it| bug.kinds.contains(&it.kind))
 }
 
 /// The schedule of a run with these further options. A control that selects its own faults has none.
@@ -278,7 +282,7 @@ fn listed() -> String {
             "report": bug.report,
             "options": bug.options,
             "faults": bug.faults,
-            "ends_servers": bug.ends_servers,
+            "ends_servers": bug.kinds.contains(&FindingKind::Crash),
             "affected_by": bug.affected_by,
             "remedy": bug.remedy,
         });
@@ -346,9 +350,9 @@ mod tests {
                     )
                 });
                 let name = bug.system_in(version);
-                let properties = catalog::system(&name).unwrap().properties();
-                let is_released = properties.release.is_some()
-                    || properties.file.is_some_and(|file| file.install.is_some());
+                let system = catalog::system(&name).unwrap();
+                let is_released = system.properties().release.is_some()
+                    || system.spec().is_some_and(|file| file.install.is_some());
                 assert!(is_released || version == INSTALLED, "{name}");
                 let options = [bug.options, told].concat().join(" ");
                 let line = format!("splitbrain run --system={name} {options}{faults}");

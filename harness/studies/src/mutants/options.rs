@@ -27,12 +27,7 @@ pub struct MutantsOptions {
     #[arg(long, value_name = "SYSTEM", default_value = "raft")]
     pub system: String,
     /// Test only these mutants; `clean` is the unmodified system
-    #[arg(
-        long = "mutant",
-        visible_alias = "only",
-        value_name = "NAME,…",
-        value_delimiter = ','
-    )]
+    #[arg(long = "mutant", value_name = "NAME,…", value_delimiter = ',')]
     pub only: Vec<String>,
     /// Number of independent attempts to detect each mutant
     #[arg(long, value_name = "N", default_value_t = 10)]
@@ -164,7 +159,7 @@ impl MutantsOptions {
         }
         let mut targets = self.all_targets(system);
         if !self.only.is_empty() {
-            let known = system.mutants().iter().map(|mutant| mutant.name);
+            let known = system.properties().mutants.iter().map(|mutant| mutant.name);
             let known: Vec<&str> = ["clean"].into_iter().chain(known).collect();
             // Elsewhere a bug is named with its system.
             let prefix = format!("{}/", self.system);
@@ -222,7 +217,7 @@ impl MutantsOptions {
         if simulated_systems().any(|name| name == system.name()) {
             targets.push(target(None, Venue::Simulator, None));
         }
-        for mutant in system.mutants() {
+        for mutant in system.properties().mutants {
             // Elsewhere than in its own venue, nobody knows what serves best.
             if self.simulator_only && mutant.venue != Venue::Simulator {
                 targets.push(target(Some(*mutant), Venue::Simulator, None));
@@ -252,7 +247,7 @@ mod tests {
             let mutant = MutantInfo {
                 venue,
                 args: &["--workload=log", "--nodes=3"],
-                ..raft.mutants()[0]
+                ..raft.properties().mutants[0]
             };
             let target = Target {
                 system: "raft",
@@ -264,7 +259,7 @@ mod tests {
             };
             target.simulator_args()
         };
-        let name = format!("--mutant=raft/{}", raft.mutants()[0].name);
+        let name = format!("--mutant=raft/{}", raft.properties().mutants[0].name);
         let all = [
             "--system=raft",
             &name,

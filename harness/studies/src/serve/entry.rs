@@ -191,9 +191,7 @@ fn run(text: &Text<'_>) -> Entry {
 }
 
 fn comparison(name: &str, text: &Text<'_>) -> Entry {
-    match text(name)
-        .and_then(|text| serde_json::from_str::<Comparison>(&text).map_err(|error| error.to_string()))
-    {
+    match text(name).and_then(|text| Comparison::from_json(&text).map_err(|error| error.to_string())) {
         Ok(found) => {
             let mut entry = blank(Kind::Comparison, found.name);
             let labels: Vec<String> = found

@@ -79,7 +79,7 @@ pub struct ShrinkOptions {
     run: PathBuf,
     /// Maximum number of runs per round; a candidate must fail in two rounds [default: based on the reproduction
     /// rate]
-    #[arg(long = "runs", visible_alias = "times", value_name = "N")]
+    #[arg(long = "runs", value_name = "N")]
     times: Option<u32>,
     /// Total time for shrinking [default: 20m, or 40 times the length of a longer run]
     #[arg(long = "budget", visible_alias = "time-limit", value_name = "TIME")]

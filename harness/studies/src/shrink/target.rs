@@ -155,6 +155,7 @@ pub(crate) mod tests {
             read_mode: target.read_mode.clone(),
             claim: target.model.clone(),
             claim_overridden: false,
+            lacks_operations: false,
             promise: String::new(),
             verdict: ClaimVerdict::Invalid,
             reason: String::new(),

@@ -1,10 +1,10 @@
 //! Claims about the cluster as a whole, each violated by a mutant. High thresholds keep snapshots from repairing the damage.
 
-use splitbrain_reports::results::{ClaimVerdict, Results};
+use splitbrain_reports::results::{ClaimVerdict, RunResults};
 
 use crate::support::{Workspace, assert_contains, schedule};
 
-fn violated(results: &Results) -> Vec<&str> {
+fn violated(results: &RunResults) -> Vec<&str> {
     let claims = results
         .claims
         .iter()

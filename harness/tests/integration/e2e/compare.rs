@@ -9,7 +9,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::comparison::Comparison;
-use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 use splitbrain_runner::config::test_file::Test;
 use tempfile::TempDir;
 
@@ -121,7 +121,7 @@ fn systems_are_compared_on_what_both_serve() {
 
 /// What packets were dropped, as the firewall counted them, is what the comparison takes the cuts to be.
 fn cuts_are_those_of_the_evidence(results: &Path, test: &Test) {
-    let results: Results = serde_json::from_slice(&fs::read(results).unwrap()).unwrap();
+    let results: RunResults = serde_json::from_slice(&fs::read(results).unwrap()).unwrap();
     assert!(!results.faults.is_empty());
     for fault in &results.faults {
         // "n1 dropped 131 packets from n2", "n1 dropped a probe from n2, which …"

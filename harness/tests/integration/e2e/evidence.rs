@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::support::{self, Workspace, said};
-use splitbrain_reports::results::{Results, SystemError};
+use splitbrain_reports::results::{RunResults, SystemError};
 use splitbrain_runner::config::test_file::Test;
 use tempfile::TempDir;
 
@@ -40,7 +40,7 @@ impl System {
     }
 
     #[track_caller]
-    fn run(&self, options: &str, code: i32, texts: &[&str]) -> Results {
+    fn run(&self, options: &str, code: i32, texts: &[&str]) -> RunResults {
         let (exit, output) = self.command("run", options);
         assert_eq!(exit, Some(code), "{output}");
         for text in texts {
@@ -50,11 +50,11 @@ impl System {
     }
 }
 
-fn results(store: &Path) -> Results {
+fn results(store: &Path) -> RunResults {
     serde_json::from_slice(&fs::read(store.join("latest/results.json")).unwrap()).unwrap()
 }
 
-fn unmet(results: &Results) -> Vec<&str> {
+fn unmet(results: &RunResults) -> Vec<&str> {
     let unmet = results.evidence.iter().filter(|condition| !condition.met);
     unmet.map(|condition| condition.name.as_str()).collect()
 }

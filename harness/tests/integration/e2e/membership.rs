@@ -4,13 +4,13 @@ use std::fs;
 use std::ops::Range;
 
 use splitbrain_checker::history::{Action, History, Outcome, read_native_file};
-use splitbrain_reports::results::Results;
+use splitbrain_reports::results::RunResults;
 use splitbrain_runner::config::defaults::OK_OPS_MIN;
 
 use crate::support::{self, Workspace, said, schedule};
 
 /// Runs a schedule, which must pass.
-fn play(schedule: &str, options: &str) -> (Results, History) {
+fn play(schedule: &str, options: &str) -> (RunResults, History) {
     let workspace = Workspace::new();
     workspace.write("faults.toml", schedule);
     let (results, _) = workspace.run(&format!("{options} --schedule faults.toml"), 0);

@@ -5,7 +5,7 @@ use std::process::Child;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use splitbrain_reports::results::{ClaimVerdict, Results, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use crate::support::{self, Workspace, assert_contains, finish, signal, wait_until};
 
@@ -124,7 +124,7 @@ fn raft_survives_memory_faults_which_count_only_if_an_allocation_fails() {
     let run = "run --nemesis memory --fault-time 1s-1500ms --time-limit 10s";
     let output = workspace.command(run).output().unwrap();
     let stored = workspace.read("store/latest/results.json");
-    let results = splitbrain_reports::results::RunResults::from_json(&stored).unwrap();
+    let results = RunResults::from_json(&stored).unwrap();
     assert!(
         !results.faults.is_empty() && results.faults.iter().all(|it| it.proven),
         "{results:?}"
@@ -212,7 +212,7 @@ fn a_schedule_runs_as_written_and_replays_as_recorded() {
     assert_eq!(run("recorded.toml"), faults);
 }
 
-fn has_note(results: &Results, start: &str) -> bool {
+fn has_note(results: &RunResults, start: &str) -> bool {
     results.notes.iter().any(|note| note.starts_with(start))
 }
 

@@ -2,13 +2,13 @@
 
 use std::fs;
 
-use splitbrain_reports::comparison::{Cell, DetailedComparison, Outcome};
+use splitbrain_reports::comparison::{Cell, Comparison, Outcome};
 use splitbrain_reports::read_cost::Role;
 use splitbrain_reports::results::RunResults;
 
 use crate::support::{Workspace, assert_contains, repository};
 
-fn compare(options: &str, code: i32) -> (DetailedComparison, String, Workspace) {
+fn compare(options: &str, code: i32) -> (Comparison, String, Workspace) {
     let workspace = Workspace::new();
     let shared = "--nodes 3 --observers 0 --nemesis none --time-limit 2s --rate 200 --seed 1";
     let output = workspace.expect(&format!("compare {options} {shared}"), code);
@@ -17,7 +17,7 @@ fn compare(options: &str, code: i32) -> (DetailedComparison, String, Workspace) 
 }
 
 /// The cells of a comparison with one scenario, and the strongest model of each read mode.
-fn cells<const N: usize>(comparison: &DetailedComparison) -> [(&Cell, &str); N] {
+fn cells<const N: usize>(comparison: &Comparison) -> [(&Cell, &str); N] {
     let rows = comparison.settings[0].rows.iter();
     let models = rows.map(|row| row.strongest_model.as_deref().unwrap_or_default());
     let cells: Vec<_> = comparison.scenarios[0].cells.iter().zip(models).collect();

@@ -1,17 +1,17 @@
 //! Session guarantees across servers. n1 is isolated for two seconds, during which clients keep changing nodes.
 
-use splitbrain_reports::results::Results;
+use splitbrain_reports::results::RunResults;
 
 use crate::support::{Workspace, assert_contains};
 
 const LOAD: &str = "--schedule faults.toml --time-limit 4s --keys 1 --concurrency 12 --writes-avoid-faults";
 
-fn run(options: &str, code: i32) -> Results {
+fn run(options: &str, code: i32) -> RunResults {
     let workspace = Workspace::with_fault_until_others_serve("partition one 500ms 2800ms n1");
     workspace.run(&format!("{options} {LOAD}"), code).0
 }
 
-fn clients_moved(results: &Results) -> Option<bool> {
+fn clients_moved(results: &RunResults) -> Option<bool> {
     let condition = results.evidence.iter().find(|it| it.name == "clients-moved");
     condition.map(|it| it.met)
 }

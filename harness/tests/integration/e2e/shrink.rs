@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use nix::sys::signal::Signal;
-use splitbrain_reports::results::{Claim, ClaimVerdict, LatencyMs, Results, RunVerdict, StalenessFigures};
-use splitbrain_runner::config::options::RunOptions;
-use splitbrain_runner::config::resolve;
+use splitbrain_reports::results::{Claim, ClaimVerdict, LatencyMs, RunResults, RunVerdict, StalenessFigures};
+use splitbrain_runner::config::configure;
+use splitbrain_runner::config::options::TestOptions;
 use splitbrain_runner::config::test_file::Test;
 use splitbrain_studies::shrink::record::{End, Shrunk};
 use splitbrain_studies::shrink::target::Target;
@@ -35,20 +35,20 @@ fn made_up(root: &TempDir, name: &str, verdict: RunVerdict) -> PathBuf {
     fs::create_dir_all(&folder).unwrap();
     let schedule = folder.join("schedule.toml");
     fs::write(&schedule, ISOLATED_TWICE).unwrap();
-    let options = RunOptions {
+    let options = TestOptions {
         schedule: Some(schedule),
-        ..RunOptions::default()
+        ..TestOptions::default()
     };
-    let test = resolve(options).unwrap();
+    let test = configure(options).unwrap();
     fs::write(folder.join("test.json"), test.to_json()).unwrap();
-    let results = Results {
+    let results = RunResults {
         verdict,
         reason: "as it is".to_owned(),
         claims: match verdict {
             RunVerdict::Violation => vec![broken()],
             _ => Vec::new(),
         },
-        ..Results::default()
+        ..RunResults::default()
     };
     fs::write(
         folder.join("results.json"),
@@ -64,6 +64,7 @@ fn broken() -> Claim {
         read_mode: "log".to_owned(),
         claim: "linearizable".to_owned(),
         claim_overridden: false,
+        lacks_operations: false,
         promise: String::new(),
         verdict: ClaimVerdict::Invalid,
         reason: String::new(),
@@ -235,7 +236,7 @@ pub(super) fn shrink_to_a_minimal_run() {
 
 fn is_a_run_of_its_own(shrunk: &Shrunk) {
     let read = |name: &str| fs::read_to_string(shrunk.run.join(name)).unwrap();
-    let results: Results = serde_json::from_str(&read("results.json")).unwrap();
+    let results: RunResults = serde_json::from_str(&read("results.json")).unwrap();
     assert_eq!(results.verdict, RunVerdict::Violation);
     let broken = results
         .claims

@@ -1,7 +1,7 @@
 //! Virtual clocks: acceleration, and clock faults in programs that know nothing of them.
 
 use serde_json::Value;
-use splitbrain::results::{Results, SystemError};
+use splitbrain::results::{RunResults, SystemError};
 
 use crate::support::{Workspace, assert_contains};
 
@@ -37,7 +37,7 @@ fn stored_speed(workspace: &Workspace) -> Value {
     serde_json::from_str::<Value>(&workspace.read("store/latest/test.json")).unwrap()["speed"].take()
 }
 
-fn evidence(results: &Results) -> String {
+fn evidence(results: &RunResults) -> String {
     results
         .faults
         .iter()
@@ -77,7 +77,7 @@ mod faults {
     }
 
     /// Runs nodes that only execute a shell script, and are ready at its first line of output.
-    fn run(workspace: &Workspace, script: &str, faults: &[String], code: i32) -> (Results, String) {
+    fn run(workspace: &Workspace, script: &str, faults: &[String], code: i32) -> (RunResults, String) {
         let file = format!(
             r#"name = "mine"
             process = [{{ command = ["sh", "-c", """{script}"""], ready.log = " " }}]

@@ -1,6 +1,6 @@
 //! Faults at events, held messages, actions and upgrades.
 
-use splitbrain_reports::results::{Fault, Results};
+use splitbrain_reports::results::{FaultRecord, RunResults};
 
 use crate::support::{Workspace, assert_contains, said};
 
@@ -22,11 +22,11 @@ fn workspace(faults: &[(&str, &str)]) -> Workspace {
     workspace
 }
 
-fn play(workspace: &Workspace, options: &str, code: i32) -> (Results, String) {
+fn play(workspace: &Workspace, options: &str, code: i32) -> (RunResults, String) {
     workspace.run(&format!("{options} --schedule faults.toml --time-limit 3s"), code)
 }
 
-fn trigger(fault: &Fault) -> &str {
+fn trigger(fault: &FaultRecord) -> &str {
     fault.trigger.as_deref().unwrap()
 }
 
@@ -111,7 +111,10 @@ fn a_node_that_does_not_serve_again_is_not_rescued_by_the_next_fault() {
         &results,
         &["the remaining faults were skipped", "abandoned_schedule"],
     );
-    assert_eq!(serde_json::from_str::<Results>(&results).unwrap().faults.len(), 1);
+    assert_eq!(
+        serde_json::from_str::<RunResults>(&results).unwrap().faults.len(),
+        1
+    );
 }
 
 #[test]

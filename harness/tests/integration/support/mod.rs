@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use splitbrain_reports::results::Results;
+use splitbrain_reports::results::RunResults;
 use tempfile::TempDir;
 
 /// How long a test waits for something that takes a second on an idle machine.
@@ -201,13 +201,13 @@ impl Workspace {
 
     /// Executes [`Self::run_command`], asserts its exit code and returns its results and output.
     #[track_caller]
-    pub fn run(&self, options: &str, code: i32) -> (Results, String) {
+    pub fn run(&self, options: &str, code: i32) -> (RunResults, String) {
         let output = finish(self.run_command(options).spawn().unwrap(), code);
         (self.results(), output)
     }
 
     /// The results of the latest run.
-    pub fn results(&self) -> Results {
+    pub fn results(&self) -> RunResults {
         serde_json::from_str(&self.read("store/latest/results.json")).unwrap()
     }
 }

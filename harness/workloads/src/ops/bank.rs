@@ -4,14 +4,14 @@ use serde_json::{Map, Value, json};
 use splitbrain_checker::model::BuiltIn;
 
 use super::set::{by_name, reads};
-use super::{Effect, OWN_RULE, Op, OpGenerator, Operations, expect, field, no_greeting, of, request};
+use super::{Effect, OWN_RULE, Op, OpGenerator, Ops, expect, field, no_greeting, of, request};
 use crate::{Mix, Model, Random, Thread};
 
 /// The maximum amount of a transfer.
 const MOST: u64 = 5;
 
 /// Transfers and reads of accounts that start at 0 and can be overdrawn.
-pub const BANK: Operations = Operations {
+pub const BANK: Ops = Ops {
     generator: |mix, seed| {
         Box::new(Bank {
             random: Random::new(seed, "workload"),

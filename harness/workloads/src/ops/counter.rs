@@ -7,14 +7,14 @@ use splitbrain_checker::model::BuiltIn;
 
 use super::lag::Lag;
 use super::set::{by_name, reads};
-use super::{Effect, Mark, Op, OpGenerator, Operations, expect, field, no_greeting, of, request};
+use super::{Effect, Mark, Op, OpGenerator, Ops, expect, field, no_greeting, of, request};
 use crate::{Mix, Model, Random, Thread};
 
 // With few distinct amounts, only the number of indeterminate additions of each matters, which keeps the check fast.
 // The amounts of the PN-counter rarely cancel out when some are lost.
 
 /// A grow-only counter.
-pub const COUNTER: Operations = Operations {
+pub const COUNTER: Ops = Ops {
     generator: |mix, seed| Box::new(Counter::new(mix, seed, &[1])),
     model: Model::BuiltIn(BuiltIn::Counter),
     claim: "eventual",
@@ -26,7 +26,7 @@ pub const COUNTER: Operations = Operations {
 };
 
 /// A counter with increments and decrements.
-pub const PN_COUNTER: Operations = Operations {
+pub const PN_COUNTER: Ops = Ops {
     generator: |mix, seed| Box::new(Counter::new(mix, seed, &[-2, 3])),
     ..COUNTER
 };

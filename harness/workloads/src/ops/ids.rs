@@ -3,11 +3,11 @@
 use serde_json::{Map, Value};
 use splitbrain_checker::model::BuiltIn;
 
-use super::{Effect, OWN_RULE, Op, OpGenerator, Operations, field, no_greeting, request};
+use super::{Effect, OWN_RULE, Op, OpGenerator, Ops, field, no_greeting, request};
 use crate::{Model, Random, Thread};
 
 /// Requests for IDs, which must be unique.
-pub const UNIQUE_IDS: Operations = Operations {
+pub const UNIQUE_IDS: Ops = Ops {
     generator: |_, _| Box::new(Ids),
     model: Model::BuiltIn(BuiltIn::UniqueIds),
     claim: OWN_RULE,
@@ -19,7 +19,7 @@ pub const UNIQUE_IDS: Operations = Operations {
 };
 
 /// Requests whose payload must be returned unchanged.
-pub const ECHO: Operations = Operations {
+pub const ECHO: Ops = Ops {
     generator: |_, seed| Box::new(Echo(Random::new(seed, "workload"))),
     model: Model::BuiltIn(BuiltIn::Echo),
     ..UNIQUE_IDS

@@ -7,11 +7,11 @@ use serde_json::{Map, Value, json};
 use splitbrain_checker::model::BuiltIn;
 
 use super::set::reads;
-use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, field, no_greeting, request};
+use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Ops, field, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
 /// Leases, which must expire neither early nor much too late.
-pub const LEASE_EXPIRY: Operations = Operations {
+pub const LEASE_EXPIRY: Ops = Ops {
     generator: |mix, seed| {
         Box::new(Leases {
             random: Random::new(seed, "workload"),

@@ -8,11 +8,11 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 use splitbrain_checker::model::BuiltIn;
 
-use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, expect, field, no_greeting, request};
+use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Ops, expect, field, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
 /// Locks with fencing tokens: a register rejects a token that is older than one it has seen.
-pub const LOCK: Operations = Operations {
+pub const LOCK: Ops = Ops {
     generator: |mix, seed| Box::new(Locks::new(mix, seed, true)),
     model: Model::BuiltIn(BuiltIn::LeasedLock),
     claim: OWN_RULE,
@@ -24,7 +24,7 @@ pub const LOCK: Operations = Operations {
 };
 
 /// Locks without fencing: the registers ignore tokens, which shows what a lock alone guarantees.
-pub const UNFENCED_LOCK: Operations = Operations {
+pub const UNFENCED_LOCK: Ops = Ops {
     generator: |mix, seed| Box::new(Locks::new(mix, seed, false)),
     ..LOCK
 };

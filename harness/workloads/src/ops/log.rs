@@ -8,11 +8,11 @@ use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
 
 use super::set::reads;
-use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, collection, field, no_greeting, request};
+use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Ops, collection, field, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
 /// Messages keep their place, and nobody misses one.
-pub const LOG: Operations = Operations {
+pub const LOG: Ops = Ops {
     generator: |mix, seed| {
         Box::new(Logs {
             random: Random::new(seed, "workload"),

@@ -51,11 +51,11 @@ pub const EVENTUAL: &str = "eventual";
 
 /// The operations of a workload, and the model that checks them.
 #[derive(Debug)]
-pub struct Ops<M = BuiltIn> {
+pub struct Ops {
     /// Creates the generator of one run from its mix and seed.
     pub generator: fn(&Mix, u64) -> Box<dyn OpGenerator>,
     /// The model that checks the history.
-    pub model: M,
+    pub model: Model,
     /// The default claim, for a system that states none. It is [`OWN_RULE`] for a custom checker.
     pub claim: &'static str,
     /// Whether a recorded call reads, writes or does both.
@@ -68,26 +68,6 @@ pub struct Ops<M = BuiltIn> {
     pub initial: Option<i64>,
     /// A request to send first on each connection, given the names of all nodes.
     pub greeting: fn(&[String]) -> Option<Map<String, Value>>,
-}
-
-/// The operations of a workload with a built-in or custom model. Plain [`Ops`] has a built-in model.
-pub type Operations = Ops<Model>;
-
-impl Ops {
-    /// Converts it to the form that a [`Workload`](super::Workload) takes.
-    #[must_use]
-    pub const fn into_operations(self) -> Operations {
-        Ops {
-            generator: self.generator,
-            model: Model::BuiltIn(self.model),
-            claim: self.claim,
-            effect: self.effect,
-            has_mix: self.has_mix,
-            rate: self.rate,
-            initial: self.initial,
-            greeting: self.greeting,
-        }
-    }
 }
 
 /// Whether an operation reads, writes or does both.
@@ -311,28 +291,7 @@ pub fn mix() -> Mix {
     }
 }
 
-impl Operations {
-    /// See [`Model::spans_objects`].
-    #[deprecated = "use `model.spans_objects()`"]
-    #[must_use]
-    pub fn span_objects(&self) -> bool {
-        self.model.spans_objects()
-    }
-
-    /// See [`Model::has_keys`].
-    #[deprecated = "use `model.has_keys()`"]
-    #[must_use]
-    pub fn have_keys(&self) -> bool {
-        self.model.has_keys()
-    }
-
-    /// See [`Model::replaces_keys`].
-    #[deprecated = "use `model.replaces_keys()`"]
-    #[must_use]
-    pub fn replace_keys(&self) -> bool {
-        self.model.replaces_keys()
-    }
-
+impl Ops {
     /// Whether a recorded call reads, writes or does both.
     #[must_use]
     pub fn effect_of(&self, call: &Call) -> Effect {

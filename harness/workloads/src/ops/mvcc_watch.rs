@@ -6,11 +6,11 @@ use std::collections::HashMap;
 use serde_json::{Map, Value, json};
 
 use super::set::reads;
-use super::{Effect, Mark, Op, OpGenerator, Operations, WATCH, expect, field, of, request};
+use super::{Effect, Mark, Op, OpGenerator, Ops, WATCH, expect, field, of, request};
 use crate::{Mix, Random, Thread};
 
 /// Puts, deletes and compactions, with watches from any revision.
-pub const MVCC_WATCH: Operations = Operations {
+pub const MVCC_WATCH: Ops = Ops {
     generator: |mix, seed| {
         Box::new(MvccWatch {
             random: Random::new(seed, "workload"),

@@ -7,11 +7,11 @@ use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
 
 use super::lag::Lag;
-use super::{Effect, Op, OpGenerator, Operations, expect, field, no_greeting, request};
+use super::{Effect, Op, OpGenerator, Ops, expect, field, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
 /// An unordered queue.
-pub const QUEUE: Operations = Operations {
+pub const QUEUE: Ops = Ops {
     generator: |mix, seed| {
         Box::new(Queue {
             random: Random::new(seed, "workload"),
@@ -32,7 +32,7 @@ pub const QUEUE: Operations = Operations {
 };
 
 /// A first-in, first-out queue.
-pub const FIFO_QUEUE: Operations = Operations {
+pub const FIFO_QUEUE: Ops = Ops {
     model: Model::BuiltIn(BuiltIn::FifoQueue),
     ..QUEUE
 };

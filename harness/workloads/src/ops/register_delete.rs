@@ -7,11 +7,11 @@ use serde_json::{Map, Value};
 use splitbrain_checker::model::BuiltIn;
 
 use super::set::reads;
-use super::{Effect, Mark, Op, OpGenerator, Operations, expect, field, no_greeting, request};
+use super::{Effect, Mark, Op, OpGenerator, Ops, expect, field, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
 /// Reads, writes and deletes of independent registers.
-pub const REGISTER_DELETE: Operations = Operations {
+pub const REGISTER_DELETE: Ops = Ops {
     generator: |mix, seed| {
         Box::new(Registers {
             random: Random::new(seed, "workload"),

@@ -8,13 +8,12 @@ use splitbrain_checker::model::BuiltIn;
 
 use super::lag::Lag;
 use super::{
-    Effect, Mark, Op, OpGenerator, Operations, collection, expect, is_list_of_integers, no_greeting, of,
-    request,
+    Effect, Mark, Op, OpGenerator, Ops, collection, expect, is_list_of_integers, no_greeting, of, request,
 };
 use crate::{Mix, Model, Random, Thread};
 
 /// A grow-only set.
-pub const SET: Operations = Operations {
+pub const SET: Ops = Ops {
     generator: |mix, seed| Box::new(Set::new(mix, seed, &ADD)),
     model: Model::BuiltIn(BuiltIn::Set),
     claim: "eventual",
@@ -26,7 +25,7 @@ pub const SET: Operations = Operations {
 };
 
 /// Messages that are sent to one node and must reach all.
-pub const BROADCAST: Operations = Operations {
+pub const BROADCAST: Ops = Ops {
     generator: |mix, seed| Box::new(Set::new(mix, seed, &TELL)),
     model: Model::BuiltIn(BuiltIn::Broadcast),
     greeting: |nodes| request("topology", [("topology", everybody(nodes))]),

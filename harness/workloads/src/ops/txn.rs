@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::model::BuiltIn;
 
-use super::{Effect, Op, OpGenerator, Operations, field, is_list_of_integers, no_greeting, request};
+use super::{Effect, Op, OpGenerator, Ops, field, is_list_of_integers, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
 /// The maximum number of micro-ops in a transaction.
@@ -17,7 +17,7 @@ const PART_TXNS_MIN: u64 = 4096;
 const PART_TXNS_PER_WRITE: u64 = 8;
 
 /// Transactions that append to lists, and read them.
-pub const LIST_APPEND: Operations = Operations {
+pub const LIST_APPEND: Ops = Ops {
     generator: |mix, seed| Box::new(Transactions::new(mix, seed, "append")),
     model: Model::BuiltIn(BuiltIn::ListAppend),
     claim: "linearizable",
@@ -29,7 +29,7 @@ pub const LIST_APPEND: Operations = Operations {
 };
 
 /// Transactions that write registers, and read them.
-pub const RW_REGISTER: Operations = Operations {
+pub const RW_REGISTER: Ops = Ops {
     generator: |mix, seed| Box::new(Transactions::new(mix, seed, "w")),
     model: Model::BuiltIn(BuiltIn::MultiRegister),
     ..LIST_APPEND

@@ -7,11 +7,11 @@ use splitbrain_checker::call::Call;
 use splitbrain_checker::model::BuiltIn;
 
 use super::set::reads;
-use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Operations, field, no_greeting, request};
+use super::{Effect, Mark, OWN_RULE, Op, OpGenerator, Ops, field, no_greeting, request};
 use crate::{Mix, Model, Random, Thread};
 
 /// Values are put under keys, and all keys are watched.
-pub const WATCH: Operations = Operations {
+pub const WATCH: Ops = Ops {
     generator: |mix, seed| {
         Box::new(Watch {
             random: Random::new(seed, "workload"),

@@ -265,3 +265,8 @@ pub fn hostile(text: &str) -> Campaign {
     }
     campaign
 }
+
+/// The dashboard of a campaign without builds and bugs.
+pub fn campaign_page(campaign: &Campaign) -> String {
+    splitbrain_reports::campaign::Dashboard::from(campaign.clone()).page()
+}

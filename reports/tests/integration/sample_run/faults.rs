@@ -1,6 +1,6 @@
 //! The faults of a made-up run, and what became of its nodes.
 
-use splitbrain_reports::results::{Fault, NemesisEvent};
+use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
 use super::MS;
 
@@ -16,21 +16,20 @@ pub fn is_cut_off(node: usize, now: u64) -> bool {
     }
 }
 
-pub fn faults() -> Vec<Fault> {
-    let fault =
-        |id, kind: &str, variant: &str, nodes: &[&str], start: u64, stop: u64, evidence: &[&str]| Fault {
+pub fn faults() -> Vec<FaultRecord> {
+    let fault = |id, kind: &str, variant: &str, nodes: &[&str], start: u64, stop: u64, evidence: &[&str]| {
+        FaultRecord {
             id,
             kind: kind.into(),
             variant: variant.into(),
             nodes: nodes.iter().map(|&node| node.into()).collect(),
             start_ns: start * MS,
-            start_asked_ns: None,
-            stop_asked_ns: None,
-            trigger: None,
             stop_ns: Some(stop * MS),
             proven: true,
             evidence: evidence.iter().map(|&line| line.into()).collect(),
-        };
+            ..FaultRecord::default()
+        }
+    };
     vec![
         fault(
             0,
@@ -83,7 +82,7 @@ pub fn faults() -> Vec<Fault> {
     ]
 }
 
-pub fn nemesis(faults: &[Fault]) -> Vec<NemesisEvent> {
+pub fn nemesis(faults: &[FaultRecord]) -> Vec<NemesisEvent> {
     let mut events = Vec::new();
     for fault in faults {
         events.push(NemesisEvent::Start {

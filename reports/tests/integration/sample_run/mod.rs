@@ -12,8 +12,9 @@ mod ops;
 mod verdict;
 
 use splitbrain_checker::history::History;
-use splitbrain_reports::results::{Answered, ClaimVerdict, EndedNode, NemesisEvent, Results, RunVerdict};
-use splitbrain_reports::{ReadStaleness, RunReport};
+use splitbrain_reports::event_log::{Cause, Excerpt};
+use splitbrain_reports::results::{Answered, ClaimVerdict, EndedNode, NemesisEvent, RunResults, RunVerdict};
+use splitbrain_reports::{ReadStaleness, RunData, render_run};
 
 use faults::{faults, nemesis};
 use ops::made_up_ops;
@@ -25,9 +26,14 @@ const THREADS: u64 = 10;
 const KEYS: u64 = 8;
 const MODES: [&str; 3] = ["read-index", "leader-local", "follower-local"];
 
-/// Everything that a [`RunReport`] borrows.
+/// The page of a run without a cause or a log.
+pub fn run_page(run: &RunData<'_>) -> String {
+    render_run(run, &Cause::default(), &Excerpt::default())
+}
+
+/// Everything that a [`RunData`] borrows.
 pub struct MadeUp {
-    pub results: Results,
+    pub results: RunResults,
     pub history: History,
     pub nemesis: Vec<NemesisEvent>,
     pub staleness: Vec<ReadStaleness>,
@@ -37,8 +43,8 @@ pub struct MadeUp {
 }
 
 impl MadeUp {
-    pub fn report(&self) -> RunReport<'_> {
-        RunReport {
+    pub fn report(&self) -> RunData<'_> {
+        RunData {
             title: &self.title,
             started: "2026-01-31 03:00:12 UTC",
             version: "0.1.0",
@@ -51,6 +57,7 @@ impl MadeUp {
             concurrency: self.concurrency,
             configuration: &self.configuration,
             logs: &[],
+            dashboard: None,
         }
     }
 
@@ -64,7 +71,7 @@ impl MadeUp {
             ),
             "unknown" => (
                 RunVerdict::Unknown,
-                "Fault 2 (kill) has no evidence that it took effect; nothing can be said.",
+                "FaultRecord 2 (kill) has no evidence that it took effect; nothing can be said.",
             ),
             "harness-error" => (
                 RunVerdict::HarnessError,
@@ -99,14 +106,14 @@ pub fn empty() -> MadeUp {
     MadeUp {
         title: "raft-registers".into(),
         concurrency: THREADS,
-        results: Results {
+        results: RunResults {
             verdict: RunVerdict::HarnessError,
             reason: "No node ever answered.".into(),
             seed: 1,
             command: "splitbrain run --system raft --seed 1".into(),
             system: "raft".into(),
             era: "term".into(),
-            ..Results::default()
+            ..RunResults::default()
         },
         history: History::default(),
         nemesis: Vec::new(),

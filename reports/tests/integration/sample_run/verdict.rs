@@ -3,17 +3,22 @@
 use splitbrain_checker::history::{Action, History, Op, Outcome, ReadModeId};
 use splitbrain_reports::ReadStaleness;
 use splitbrain_reports::results::{
-    Claim, ClaimVerdict, Counterexample, CounterexampleOp, Fault, LatencyMs, OpCounts, Results, RunVerdict,
-    StalenessFigures,
+    Claim, ClaimVerdict, Counterexample, CounterexampleOp, FaultRecord, LatencyMs, OpCounts, RunResults,
+    RunVerdict, StalenessFigures,
 };
 
 use super::MODES;
 
-pub fn results(history: &History, staleness: &[ReadStaleness], faults: Vec<Fault>, seed: u64) -> Results {
+pub fn results(
+    history: &History,
+    staleness: &[ReadStaleness],
+    faults: Vec<FaultRecord>,
+    seed: u64,
+) -> RunResults {
     let count = |keep: &dyn Fn(&Op) -> bool| history.ops.iter().filter(|op| keep(op)).count() as u64;
     let ok = |op: &Op| op.outcome == Outcome::Ok;
     let ok_ops = count(&ok);
-    Results {
+    RunResults {
         verdict: RunVerdict::Violation,
         reason: "Read mode leader-local is not linearizable: process 1 read 2 from key 3, but 2 was overwritten by \
                  write 3, which returned 412 ms before the read began."
@@ -54,7 +59,7 @@ pub fn results(history: &History, staleness: &[ReadStaleness], faults: Vec<Fault
             "no node died by itself".into(),
         ],
         check_ms: 38.2,
-        ..Results::default()
+        ..RunResults::default()
     }
 }
 
@@ -96,6 +101,7 @@ fn claim(history: &History, staleness: &[ReadStaleness], mode: usize) -> Claim {
         read_mode: MODES[mode].into(),
         claim: claim.into(),
         claim_overridden: mode == 1,
+        lacks_operations: false,
         promise: "linearizable while a majority of the nodes can talk to each other".into(),
         verdict,
         reason: reason.into(),

@@ -4,7 +4,6 @@
 //! operating system: it is told the time, given messages and requests, and asked for its [`Ready`] outputs. The
 //! same core therefore runs in an OS process (`splitbrain-node`) and under virtual time (the simulator).
 
-#[doc(hidden)]
 pub mod branches;
 mod contract;
 mod inspect;

@@ -1,17 +1,21 @@
 //! `kv`: etcd's data model on the bundled Raft, tested with the etcd driver.
 
 use std::process::Command;
+use std::sync::LazyLock;
 
 use splitbrain_drivers::etcd;
 use splitbrain_kv::Mutant;
 
 use super::command::bundled_command;
-use crate::external::Etcd;
+use crate::catalog::catalog_system;
 use crate::system::{MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, Service, System};
 
 /// A bundled implementation of etcd's service.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
+
+/// The system that it imitates.
+static MODEL: LazyLock<&dyn System> = LazyLock::new(|| catalog_system("etcd", &etcd::Etcd));
 
 pub(super) const MUTANTS: &[MutantInfo] = &[
     MutantInfo::seen_by(Mutant::WatchSkipsRevision.info(), &["--workload=watch"]),
@@ -32,15 +36,15 @@ impl System for Kv {
 
     /// The read modes of etcd, each of which the bundled Raft serves in the same way.
     fn read_modes(&self) -> &'static [ReadModeInfo] {
-        Etcd.read_modes()
+        MODEL.read_modes()
     }
 
     fn properties(&self) -> Properties<'_> {
         Properties {
             driver: &etcd::Etcd,
-            workloads: Etcd.properties().workloads,
+            workloads: MODEL.properties().workloads,
             // Use etcd's rate, so that both systems get the same load.
-            rate_max: Etcd.properties().rate_max,
+            rate_max: MODEL.properties().rate_max,
             membership: MembershipChanges::Nobody("it does not implement etcd's membership API"),
             mutants: MUTANTS,
             bundled: Some(Service::Kv),

@@ -1,17 +1,21 @@
 //! `znodes`: ZooKeeper's data model on the bundled ZAB, tested with the ZooKeeper driver.
 
 use std::process::Command;
+use std::sync::LazyLock;
 
 use splitbrain_drivers::zookeeper;
 use splitbrain_znodes::Mutant;
 
 use super::command::bundled_command;
-use crate::external::ZooKeeper;
+use crate::catalog::catalog_system;
 use crate::system::{MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, Service, System};
 
 /// A bundled implementation of ZooKeeper's service.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Znodes;
+
+/// The system that it imitates.
+static MODEL: LazyLock<&dyn System> = LazyLock::new(|| catalog_system("zookeeper", &zookeeper::ZooKeeper));
 
 pub(super) const MUTANTS: &[MutantInfo] = &[
     MutantInfo::seen_by(Mutant::SequenceNumberTwice.info(), &["--workload=queue"]),
@@ -33,18 +37,18 @@ impl System for Znodes {
 
     /// The read modes of ZooKeeper, each of which the bundled ZAB serves in the same way.
     fn read_modes(&self) -> &'static [ReadModeInfo] {
-        ZooKeeper.read_modes()
+        MODEL.read_modes()
     }
 
     fn properties(&self) -> Properties<'_> {
         Properties {
             driver: &zookeeper::ZooKeeper,
-            workloads: ZooKeeper.properties().workloads,
+            workloads: MODEL.properties().workloads,
             era: "epoch",
             has_sessions: true,
             has_observers: true,
             // Use ZooKeeper's rate, so that both systems get the same load.
-            rate_max: ZooKeeper.properties().rate_max,
+            rate_max: MODEL.properties().rate_max,
             membership: MembershipChanges::Nobody("it does not implement ZooKeeper's reconfig command"),
             mutants: MUTANTS,
             bundled: Some(Service::Znodes),

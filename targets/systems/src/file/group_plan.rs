@@ -12,7 +12,6 @@ use super::groups::GroupTable;
 use super::{Cluster, Container, FileClient, NodePlan, Site, SystemSpec, Task, When};
 
 /// The file that the harness creates in the state directories of a group's nodes when it has formed that group.
-#[doc(hidden)]
 pub const FORMED: &str = "ready";
 
 /// The group of each node of the cluster, as one file sees it. The nodes with clients have none.
@@ -21,7 +20,6 @@ pub(super) type Members<'a> = [Option<&'a str>];
 pub(super) const FOREIGN: &str = "";
 
 /// One group of a cluster.
-#[doc(hidden)]
 #[non_exhaustive]
 pub struct GroupPlan {
     /// Its name.
@@ -110,7 +108,6 @@ impl SystemSpec {
     ///
     /// # Errors
     /// If a template is invalid, or a secret is missing.
-    #[doc(hidden)]
     pub fn group_plans(&self, site: &Site<'_>, needs_secrets: bool) -> Result<Vec<GroupPlan>, SettingError> {
         let cluster = Cluster {
             observers: 0,

@@ -85,7 +85,6 @@ impl GroupTable {
 
 impl SystemSpec {
     /// The name of the group whose nodes have the clients.
-    #[doc(hidden)]
     #[must_use]
     pub fn main_group(&self) -> &str {
         match self.group_tables.iter().find(|table| table.clients) {
@@ -113,7 +112,6 @@ impl SystemSpec {
     }
 
     /// Each group with its nodes, in their order. The first has the `count` nodes with clients, and the exempt ones are last.
-    #[doc(hidden)]
     #[must_use]
     pub fn node_groups(&self, count: u16) -> Vec<(&str, Vec<NodeId>)> {
         let others = [true, false]
@@ -128,7 +126,6 @@ impl SystemSpec {
     }
 
     /// The existing systems that its groups run, directly or through another one.
-    #[doc(hidden)]
     #[must_use]
     pub fn included(&self) -> Vec<&Self> {
         let direct = self

@@ -35,17 +35,22 @@ pub(crate) struct KnownBug {
 }
 
 /// A finding, and the run that has it.
-#[doc(hidden)]
 pub struct Symptoms<'a> {
+    /// The version of the system, if it is known.
     pub version: Option<&'a str>,
+    /// The names of its anomalies.
     pub anomalies: &'a [&'a str],
     /// Its summary and its evidence, and the last output of its node.
     pub messages: &'a [&'a str],
     /// The types of the faults before it.
     pub faults: &'a [&'a str],
+    /// The read modes that it concerns.
     pub read_modes: &'a [&'a str],
+    /// The workload.
     pub workload: &'a str,
+    /// The options of the system.
     pub options: &'a BTreeMap<String, String>,
+    /// The number of nodes.
     pub nodes: usize,
 }
 
@@ -116,7 +121,6 @@ impl SystemSpec {
     }
 
     /// The text and the address of each known bug that fits a finding.
-    #[doc(hidden)]
     #[must_use]
     pub fn known_bugs(&self, found: &Symptoms<'_>) -> Vec<(&str, &str)> {
         let fitting = self

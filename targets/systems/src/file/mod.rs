@@ -10,7 +10,6 @@ mod containers;
 mod external;
 mod group_plan;
 mod groups;
-#[doc(hidden)]
 pub mod known_bugs;
 mod limits;
 mod location;
@@ -312,7 +311,6 @@ impl SystemSpec {
     }
 
     /// The directory in the cache for the packages of `install`, if it lists valid ones.
-    #[doc(hidden)]
     #[must_use]
     pub fn package_directory(&self) -> Option<PathBuf> {
         let packages = self.install.as_ref()?.packages().ok()?.concat();

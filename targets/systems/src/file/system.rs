@@ -10,7 +10,6 @@ use splitbrain_drivers::{Action, Driver, ReadMode};
 
 use super::placeholders::fill;
 use super::{Plan, Protocol, ReadModeSpec, Site, SystemSpec, state_dir};
-use crate::compat::Definition;
 use crate::installation::{Missing, PROGRAM, is_in_path};
 use crate::released::{Release, Released, find};
 use crate::system::{
@@ -40,8 +39,6 @@ struct Registered {
     /// The file as it was given, and with the defaults of its driver.
     given: SystemSpec,
     spec: &'static SystemSpec,
-    /// For the methods of [`System`] that return the released types.
-    released: Definition,
     release: Option<Released>,
     unsafe_modes: Vec<&'static str>,
     read_modes: &'static [ReadModeInfo],
@@ -143,7 +140,6 @@ fn complete(
         spec,
         release: given.release(driver)?,
         unsafe_modes: unsafe_modes.map(|mode| mode.name.as_str()).collect(),
-        released: spec.clone().into(),
         read_modes: Vec::leak(modes.collect()),
         workloads,
         actions: match spec.is_external() {
@@ -175,7 +171,6 @@ impl SystemSpec {
     }
 
     /// Whether the file sets the number of clients.
-    #[doc(hidden)]
     #[must_use]
     pub fn sets_clients(&self) -> bool {
         self.clients.is_some()
@@ -251,10 +246,6 @@ impl System for Registered {
         Some(self.spec)
     }
 
-    fn definition(&self) -> Option<&Definition> {
-        Some(&self.released)
-    }
-
     fn properties(&self) -> Properties<'_> {
         let keys = self.spec;
         Properties {
@@ -304,7 +295,6 @@ impl System for Registered {
                 true => Clocks::Preload,
                 false => Clocks::Fixed("its file does not set `libfaketime = true`"),
             },
-            file: Some(&self.released.file),
             program: self,
             ..Properties::DEFAULT
         }

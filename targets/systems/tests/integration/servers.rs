@@ -8,12 +8,12 @@ use std::time::Duration;
 use clap::Parser as _;
 use serde_json::{Map, Value, json};
 use splitbrain_consensus::{NodeId, Role, Version};
-use splitbrain_drivers::{Call, Completion, Connection};
+use splitbrain_drivers::{Call, Completion, Connection, DRIVERS};
 use splitbrain_node::{NodeArgs, run_named};
 use splitbrain_service::forms::{Asked, asked};
 use splitbrain_service::wire::{ErrorCode, Outcome, ReplyBody, RequestBody};
 use splitbrain_service::{Answer, Command, Registers};
-use splitbrain_systems::{NodeAddrs, NodeSpec, System, systems};
+use splitbrain_systems::{NodeAddrs, NodeSpec, System, catalog_spec, systems};
 use tempfile::TempDir;
 
 /// Longer than any answer takes.
@@ -51,37 +51,66 @@ impl Drop for Node {
     }
 }
 
+fn start_bundled(system: &dyn System, at: NodeAddrs, data: &Path) -> Running {
+    let command = system.node_command(&NodeSpec {
+        binary: Path::new("splitbrain"),
+        id: at.id,
+        nodes: &[at],
+        members: &[at.id],
+        observers: &[],
+        data,
+        seed: 1,
+        mutant: None,
+        options: &[],
+        log: "warn",
+        clock_control: None,
+        services: None,
+        program: None,
+    });
+    let Bundled { node } = Bundled::parse_from(command.get_args());
+    std::thread::spawn(move || run_named(&node).unwrap());
+    Running::Thread
+}
+
+const ETCD: &str = "exec etcd --data-dir data --listen-client-urls http://$IP:$PORT --advertise-client-urls http://$IP:$PORT \
+    --listen-peer-urls http://$PEER --initial-advertise-peer-urls http://$PEER --initial-cluster default=http://$PEER";
+const ZOOKEEPER: &str = "printf '%s\\n' dataDir=./data clientPortAddress=$IP clientPort=$PORT tickTime=200 \
+    '4lw.commands.whitelist=*' admin.enableServer=false >zoo.cfg
+    exec java -cp /usr/share/java/zookeeper.jar org.apache.zookeeper.server.ZooKeeperServerMain ./zoo.cfg";
+
+/// Starts the installed etcd or ZooKeeper.
+fn start_server(name: &str, at: NodeAddrs, data: &Path) -> (&'static dyn System, Running) {
+    let driver = DRIVERS.iter().find(|driver| driver.name() == name).unwrap();
+    let system = catalog_spec(name)
+        .unwrap()
+        .unwrap()
+        .register(*driver, None)
+        .unwrap();
+    if let Some(missing) = system.properties().program.missing(None) {
+        panic!("{}; run scripts/setup-systems", missing.problem);
+    }
+    let mut command = std::process::Command::new("sh");
+    command
+        .args(["-c", if name == "etcd" { ETCD } else { ZOOKEEPER }])
+        .current_dir(data);
+    command
+        .env("IP", at.client.ip().to_string())
+        .env("PORT", at.client.port().to_string());
+    command
+        .env("PEER", at.peer.to_string())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    (system, Running::Process(command.spawn().unwrap()))
+}
+
 impl Node {
     /// Starts one, and waits until it leads.
     async fn start(name: &str, address: [u8; 4]) -> Self {
-        let system = *systems().iter().find(|system| system.name() == name).unwrap();
-        if let Some(missing) = system.properties().program.missing(None) {
-            panic!("{}; run make test-systems", missing.problem);
-        }
         let data = tempfile::tempdir().unwrap();
         let at = NodeAddrs::at(NodeId(1), IpAddr::from(address));
-        let mut command = system.node_command(&NodeSpec {
-            binary: Path::new("splitbrain"),
-            id: at.id,
-            nodes: &[at],
-            members: &[at.id],
-            observers: &[],
-            data: data.path(),
-            seed: 1,
-            mutant: None,
-            options: &[],
-            log: "warn",
-            clock_control: None,
-            services: None,
-            program: None,
-        });
-        let process = if system.is_bundled() {
-            let Bundled { node } = Bundled::parse_from(command.get_args());
-            std::thread::spawn(move || run_named(&node).unwrap());
-            Running::Thread
-        } else {
-            let command = command.stdout(Stdio::null()).stderr(Stdio::null());
-            Running::Process(command.spawn().unwrap())
+        let (system, process) = match systems().iter().find(|system| system.name() == name) {
+            Some(bundled) => (*bundled, start_bundled(*bundled, at, data.path())),
+            None => start_server(name, at, data.path()),
         };
         let node = Self {
             system,

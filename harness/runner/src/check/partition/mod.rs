@@ -430,10 +430,12 @@ impl Progress<'_> {
             let too_few = ((*reads as u64) < self.test.ok_ops_min()).then(|| too_few_reads(*reads as u64));
             // That the checker did not finish matters more than the number of reads.
             let is_undecided = gap.is_none() && !is_empty && claim.verdict == ClaimVerdict::Unknown;
+            let is_complete = gap.is_none();
             if let Some(gap) = gap.or(too_few.as_deref()) {
                 claim.strongest_model = None;
                 if claim.verdict != ClaimVerdict::Invalid && !is_undecided {
                     (claim.verdict, claim.reason) = (ClaimVerdict::Unknown, gap.to_owned());
+                    claim.lacks_operations = is_complete;
                 }
             }
             let strongest = claim

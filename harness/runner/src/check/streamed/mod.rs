@@ -28,7 +28,7 @@ use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::workload::ops::{EVENTUAL, OWN_RULE};
-use crate::workload::{OPT_IN_WORKLOADS, Operations, WORKLOADS};
+use crate::workload::{OPT_IN_WORKLOADS, Ops, WORKLOADS};
 
 /// The minimum number of operations in a window of a set, a counter or a queue.
 const WINDOW_OPS: usize = if cfg!(test) { 12 } else { 4096 };
@@ -45,7 +45,7 @@ pub(super) struct Streamed<'a> {
     test: &'a Test,
     context: Context<'a>,
     leases: Option<Tolerance>,
-    ops: &'static Operations,
+    ops: &'static Ops,
     model: BuiltIn,
     file: PathBuf,
     stream: Stream,

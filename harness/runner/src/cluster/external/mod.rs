@@ -59,7 +59,7 @@ pub(super) const EXISTING: Kind = Kind {
 
 #[derive(Debug)]
 struct External {
-    spec: &'static SystemSpec,
+    spec: SystemSpec,
     hosts: Hosts,
     directory: PathBuf,
     /// The names of the faults in the schedule.
@@ -151,7 +151,7 @@ impl External {
         scheduled.sort_unstable();
         scheduled.dedup();
         let external = Self {
-            spec,
+            spec: spec.clone(),
             hosts: plan.hosts,
             directory: directory.to_owned(),
             scheduled,

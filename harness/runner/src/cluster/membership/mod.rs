@@ -47,7 +47,7 @@ impl Context {
     fn requests(&self) -> Option<Requests> {
         Some(Requests {
             cluster: Arc::clone(&self.cluster),
-            spec: self.system.spec()?,
+            spec: self.system.spec()?.clone(),
             clock: self.clock,
             command_timeout: self.start_timeout / 2,
         })
@@ -147,7 +147,7 @@ impl Engine {
             step_timeout: requests
                 .as_ref()
                 .map(|_| context.start_timeout + context.linger()),
-            ..Self::new(context.system.coming_and_going(), all, voters, observers)
+            ..Self::new(context.system.properties().membership, all, voters, observers)
         });
         match requests {
             Some(requests) => stepwise::start(&engine, context, requests, tasks),

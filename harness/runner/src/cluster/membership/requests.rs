@@ -31,7 +31,7 @@ pub(super) enum Request {
 
 pub(super) struct Requests {
     pub(super) cluster: Arc<Cluster>,
-    pub(super) spec: &'static SystemSpec,
+    pub(super) spec: SystemSpec,
     pub(super) clock: Clock,
     pub(super) command_timeout: Duration,
 }
@@ -113,7 +113,7 @@ impl Requests {
         member: NodeId,
         generation: u32,
     ) -> Result<String, String> {
-        let (spec, hosts) = (self.spec, self.hosts());
+        let (spec, hosts) = (&self.spec, self.hosts());
         let explain = |error: SettingError| spec.explain(&error);
         if let Some(commands) = spec
             .member_commands(hosts, NodeId(at.0), member)

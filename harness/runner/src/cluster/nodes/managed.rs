@@ -213,7 +213,7 @@ impl Builder<'_> {
     }
 
     /// Stores the plan of each node, and configures the driver.
-    fn prepare_supervisors(&self, cluster: &mut Cluster, spec: &'static SystemSpec) -> Result<()> {
+    fn prepare_supervisors(&self, cluster: &mut Cluster, spec: &SystemSpec) -> Result<()> {
         if spec.client.is_none() && spec.processes.is_empty() {
             return Ok(());
         }
@@ -240,7 +240,7 @@ impl Builder<'_> {
         cluster.addrs.iter_mut().for_each(|at| at.client.set_port(port));
         // Clients use it until this process exits.
         cluster.driver = Box::leak(Box::new(plan.driver));
-        (cluster.plans, cluster.versions) = (plan.nodes, vec![(spec, plan.hosts)]);
+        (cluster.plans, cluster.versions) = (plan.nodes, vec![(spec.clone(), plan.hosts)]);
         Ok(())
     }
 
@@ -254,7 +254,7 @@ impl Builder<'_> {
             check_differs(&self.plan(old, self.test)?.nodes, &nodes)?;
         }
         if !cluster.versions.is_empty() {
-            cluster.versions.push((spec, hosts));
+            cluster.versions.push((spec.clone(), hosts));
         }
         container::prepare(&mut nodes, self.count.into(), true)?;
         for (id, node) in (1..).map(NodeId).zip(&nodes) {

@@ -44,7 +44,7 @@ pub(crate) struct Cluster {
     /// How long the timing of health checks may delay the start.
     pub(crate) health_wait: Duration,
     /// The system file with the variables of its templates, and the same for the new version of an upgrade.
-    versions: Vec<(&'static SystemSpec, Hosts)>,
+    versions: Vec<(SystemSpec, Hosts)>,
     /// The plans of the supervised nodes, and the test commands.
     plans: Vec<NodePlan>,
     tests: Vec<(Phase, Task)>,

@@ -15,7 +15,6 @@ use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::event_log::{Cause, Entry, Excerpt};
 use splitbrain_reports::results::{CounterexampleOp, FaultRecord, NemesisEvent, RunResults, RunVerdict};
 
-pub use crate::compat::results::anomaly_ns;
 use crate::config::test_file::Test;
 use crate::logs::excerpt::{self, Focus};
 use crate::logs::merge::role_in_term;
@@ -292,7 +291,6 @@ fn recent_at<'a>(faults: &'a [FaultRecord], node: &str, end_ns: u64) -> Option<&
 }
 
 /// Whether the fault ends processes and starts them again.
-#[doc(hidden)]
 #[must_use]
 pub fn is_restart(fault: &FaultRecord) -> bool {
     use FaultKind::{CrashLoop, Kill, Power, Terminate, TornWrite};

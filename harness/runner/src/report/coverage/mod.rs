@@ -27,7 +27,6 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::compat::results::Scene;
 use crate::workload::mix_seed;
 use anchors::anchors;
 pub(crate) use scene::Observed;

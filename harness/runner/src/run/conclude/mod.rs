@@ -323,7 +323,7 @@ pub(super) fn initial_results(test: &Test) -> RunResults {
         system: test.system.clone(),
         era: test
             .system()
-            .map_or_else(|_| String::new(), |system| system.era().to_owned()),
+            .map_or_else(|_| String::new(), |system| system.properties().era.to_owned()),
         nodes: test.nodes.clone(),
         observers: test.observers,
         groups: test.group_records(&[]),

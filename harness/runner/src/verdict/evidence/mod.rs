@@ -16,11 +16,6 @@ use splitbrain_reports::results::{Condition, FaultRecord};
 
 use super::corruption::corrupts_minority;
 use crate::cluster::deployment::Kind;
-pub use crate::compat::evidence::{
-    DATA_ON_DISK, IDLE_DISK_FAULT, IDLE_MEMORY_FAULT, LASTING_LIMITS, LATE_EXIT, OF_CONFIGURATION,
-    lasting_identity,
-};
-pub use crate::compat::results::{note, quiet_ops};
 use crate::config::minority::partial_replicas;
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::units::Span;
@@ -32,11 +27,9 @@ pub(crate) use service::{count_quiet_ops, describe_quiet_ops};
 pub const FAILOVER: &str = "failover";
 
 /// The name of the condition that the end of a hunt did not shorten the run.
-#[doc(hidden)]
 pub const LOAD_COMPLETED: &str = "load-completed";
 
 /// The name of the condition that each scope had a fault with an effect.
-#[doc(hidden)]
 pub const SCOPES_REACHED: &str = "scopes-reached";
 
 /// The name of the condition that every fault met its trigger.
@@ -57,7 +50,6 @@ pub(super) const TERMS_REPORTED: &str = "terms-reported";
 pub(super) const CORRUPTION_READ: &str = "corruption-read";
 pub(super) const COMMANDS_DURING_FAULTS: &str = "commands-during-faults";
 /// The condition that each injected type of fault affected the system. It is listed only if it is not met.
-#[doc(hidden)]
 pub const FAULTS_REACHED_SYSTEM: &str = "faults-reached-system";
 
 /// The condition that an accelerated run was not starved.

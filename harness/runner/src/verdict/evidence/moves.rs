@@ -13,8 +13,7 @@ const CLIENTS_MOVED: &str = "clients-moved";
 pub(super) fn clients_moved(run: &Observed<'_>) -> Option<Condition> {
     let (test, layout) = (run.test, run.test.layout());
     let modes = test.read_modes.iter().enumerate();
-    let modes =
-        modes.filter(|(index, mode)| test.claims_sessions(mode) && layout.nodes_asked(*index).len() > 1);
+    let modes = modes.filter(|(index, mode)| mode.claims_sessions() && layout.nodes_asked(*index).len() > 1);
     let mut modes = modes.filter(|_| test.ops().is_none()).peekable();
     modes.peek()?;
     let stationary = modes.filter(|(index, _)| !sessions::clients_moved(run.history, &[*index]));

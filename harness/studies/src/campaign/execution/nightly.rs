@@ -228,7 +228,7 @@ pub fn is_merged(run: &CampaignFolder) -> bool {
 
 fn has_findings(run: &CampaignFolder) -> Result<bool> {
     let is_finding = |event: &Event| matches!(event, Event::Found(_) | Event::Unconfirmed { .. });
-    // Earlier releases stored no events.
+    // An unconfirmed finding of a unit is only in its record.
     let has_failure = |night: Night| {
         night
             .clean_records()
@@ -273,7 +273,12 @@ mod tests {
     }
 
     fn label(nightly: &Nightly, is_extra: bool) -> String {
-        nightly.tonight(&file("x"), is_extra).unwrap().1.header.night
+        nightly
+            .for_build(&file("x"), None, is_extra)
+            .unwrap()
+            .1
+            .header
+            .night
     }
 
     #[test]
@@ -307,7 +312,7 @@ mod tests {
     #[test]
     fn a_date_has_one_plan_unless_another_is_requested() {
         let (_directory, nightly, _) = with_earlier_run(24);
-        let tonight = |is_extra| nightly.tonight(&file("x"), is_extra).unwrap().1;
+        let tonight = |is_extra| nightly.for_build(&file("x"), None, is_extra).unwrap().1;
         let first = tonight(false);
         assert_eq!(tonight(false), first);
         let second = tonight(true);
@@ -322,7 +327,7 @@ mod tests {
             let plan = Plan::make(&file("x"), "2999-01-01", None).unwrap();
             CampaignFolder::plan(&directory.path().join(name), &plan).unwrap();
         }
-        let (run, plan) = nightly.tonight(&file("x"), false).unwrap();
+        let (run, plan) = nightly.for_build(&file("x"), None, false).unwrap();
         assert_eq!(plan.header.night, nightly.started.date());
         nightly.merge(&run).unwrap();
         fs::remove_dir_all(run.path()).unwrap();
@@ -332,7 +337,10 @@ mod tests {
     #[test]
     fn the_directory_of_another_campaign_is_rejected() {
         let (_directory, nightly, _) = with_earlier_run(24);
-        let failure = nightly.tonight(&file("y"), false).unwrap_err().to_string();
+        let failure = nightly
+            .for_build(&file("y"), None, false)
+            .unwrap_err()
+            .to_string();
         assert!(failure.contains("holds the campaign x, not y"), "{failure}");
     }
 

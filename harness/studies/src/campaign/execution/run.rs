@@ -18,8 +18,6 @@ use crate::failure::Result;
 use crate::store;
 use crate::store::compaction::Keep;
 
-pub use crate::compat::campaign::{RunOptions, run};
-
 /// How a plan is executed.
 #[derive(Clone, Debug)]
 #[non_exhaustive]

@@ -45,7 +45,7 @@ pub(super) struct Tracker<'a> {
 impl<'a> Tracker<'a> {
     /// Its budget is unlimited until the caller has determined how much was spent.
     pub(super) fn new(directory: &'a CampaignFolder, plan: &'a Plan, options: &Execution) -> Result<Self> {
-        // A nightly run that an earlier release began keeps the IDs that it has reported.
+        // A nightly run that is resumed keeps the format of its IDs.
         if Builds::recorded(directory)?.is_none() {
             Event::IdentityBySymptom.store(directory)?;
         }

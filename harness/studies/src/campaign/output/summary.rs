@@ -167,6 +167,7 @@ pub(crate) fn verdict_name(verdict: RunVerdict) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::campaign::output::report::Report;
     use crate::campaign::synthetic;
     use crate::exit::Exit;
 
@@ -192,8 +193,7 @@ mod tests {
     }
 
     fn exit(runs: &[Night], baseline: Option<&str>, fail_on: FailOn) -> Exit {
-        Findings::of_nights(runs.to_vec(), None, baseline)
-            .unwrap()
+        Report::from(Findings::among(runs, None, baseline).unwrap())
             .exit(fail_on)
             .unwrap()
     }
@@ -276,14 +276,10 @@ mod tests {
     #[test]
     fn unknown_runs_and_invalid_baselines_are_rejected() {
         let runs = [night("2026-01-30", &[]), night("2026-01-31", &[])];
-        let rejection = |night, baseline| {
-            Findings::of_nights(runs.to_vec(), night, baseline)
-                .unwrap_err()
-                .to_string()
-        };
+        let rejection = |night, baseline| Findings::among(&runs, night, baseline).unwrap_err().to_string();
         assert!(rejection(Some("2026-01-13"), None).contains("unknown night"));
         assert!(rejection(None, Some("2026-01-31")).contains("is not earlier"));
-        let alone = Findings::of_night(runs[0].clone(), None);
+        let alone = Report::from(Findings::of_night(runs[0].clone(), None));
         assert!(
             alone
                 .exit(FailOn::New)

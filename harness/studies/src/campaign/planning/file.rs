@@ -27,7 +27,7 @@ use crate::campaign::storage::database::relative;
 use crate::catalog;
 use crate::config;
 use crate::failure::{Failure, Result};
-use crate::options::{RunOptions, TestOptions};
+use crate::options::TestOptions;
 use crate::units::{Span, Timing};
 
 /// The budget of a campaign that is planned for a system.
@@ -98,7 +98,7 @@ impl Default for Thresholds {
 
 /// One product of lists. An empty list selects the default of `run`, but the systems and the seeds are required.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case", default, remote = "Self")]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct Matrix {
     /// Systems or mutants: `raft`, `raft/commit-older-term`.
     pub systems: Vec<String>,
@@ -122,12 +122,8 @@ pub struct Matrix {
     pub repeats: Option<u64>,
     /// How long load runs in each run.
     pub time_limit: Option<Span>,
-    /// The options of release 6a9949f in the table `run`.
-    #[serde(skip)]
-    pub run: RunOptions,
-    /// That table as it was read. `options` includes later changes to `run`.
-    #[serde(rename = "run")]
-    pub(crate) table: TestOptions,
+    /// Further options of `run`.
+    pub run: TestOptions,
 }
 
 /// Options of `run` that a campaign sets elsewhere, or that would make a plan depend on more than itself.
@@ -146,7 +142,6 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "schedule",
         "a plan cannot depend on a schedule file; use `nemeses`",
     ),
-    ("sights", "coverage is recorded by a [[hunt]]"),
     ("coverage", "coverage is recorded by a [[hunt]]"),
     ("build", "give --build to `campaign nightly` or `campaign run`"),
     ("name", "the campaign names its runs"),
@@ -158,7 +153,7 @@ impl CampaignFile {
     #[must_use]
     pub fn with_speed(mut self, speed: Option<config::Speed>) -> Self {
         for matrix in &mut self.matrix {
-            matrix.table.speed = speed.or(matrix.table.speed);
+            matrix.run.speed = speed.or(matrix.run.speed);
         }
         self
     }
@@ -215,7 +210,6 @@ impl CampaignFile {
     ///
     /// # Errors
     /// [`Failure::Usage`] if the system is invalid.
-    #[doc(hidden)]
     pub fn text_for(system: &str, directory: &Path, budget: Option<Span>) -> Result<String> {
         let known = catalog::system(system)?;
         let name = known.name().split('@').next().unwrap_or_default();
@@ -275,7 +269,6 @@ impl CampaignFile {
 }
 
 /// Whether an argument names a system, a system file or a compose file, and not a campaign file.
-#[doc(hidden)]
 #[must_use]
 pub fn names_system(path: &Path) -> bool {
     let Ok(text) = input_file::read(path, CONFIG_MIB_MAX) else {
@@ -358,7 +351,7 @@ mod tests {
     fn each_matrix_has_its_own_options() {
         let text = "name = 'x'\n[[matrix]]\n[[matrix]]\nrun = { writes-avoid-faults = true, keys = 2 }";
         let matrices = CampaignFile::parse(text).unwrap().matrix;
-        let options = |matrix: &Matrix| (matrix.options().writes_avoid_faults, matrix.run.keys);
+        let options = |matrix: &Matrix| (matrix.run.clone().writes_avoid_faults, matrix.run.keys);
         assert_eq!(options(&matrices[0]), (None, None));
         assert_eq!(options(&matrices[1]), (Some(true), Some(2)));
         assert!(rejected(&text.replace("true", "3")).contains("line 4"));
@@ -407,7 +400,7 @@ mod tests {
                 "3"
             } else if *name == "timing" {
                 "\"targeted\""
-            } else if ["sights", "coverage"].contains(name) {
+            } else if *name == "coverage" {
                 "true"
             } else {
                 "\"3s\""

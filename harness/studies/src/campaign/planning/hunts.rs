@@ -51,7 +51,6 @@ impl Plan {
     ///
     /// # Errors
     /// [`Failure::Usage`] if there are too many.
-    #[doc(hidden)]
     pub fn for_shards(mut self, shards: usize) -> Result<Self> {
         if shards > SHARDS_MAX {
             return Err(Failure::Usage(format!(

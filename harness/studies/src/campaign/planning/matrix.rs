@@ -119,14 +119,14 @@ fn subject_options(matrix: &Matrix, subject: &str) -> Result<Vec<TestOptions>> {
         ..TestOptions::default()
     };
     let (nemeses, lower) = match (&matrix.nemeses, info) {
-        (Some(nemeses), _) => (nemeses.clone(), matrix.options()),
+        (Some(nemeses), _) => (nemeses.clone(), matrix.run.clone()),
         (None, Some(info)) if info.venue == Venue::Simulator => {
             return Err(Failure::Usage(format!(
                 "the recipe of {subject} is for the simulator, which campaigns do not run; set `nemeses` for it"
             )));
         }
-        (None, Some(info)) => (vec![faults_of(info)], matrix.options().or(recipe(info)?)),
-        (None, None) => (vec![Vec::new()], matrix.options()),
+        (None, Some(info)) => (vec![faults_of(info)], matrix.run.clone().or(recipe(info)?)),
+        (None, None) => (vec![Vec::new()], matrix.run.clone()),
     };
     let base = base.or(lower);
     let mut all = Vec::new();
@@ -290,7 +290,7 @@ mod tests {
     #[test]
     fn every_process_mutant_can_be_planned_from_its_recipe() {
         for system in systems() {
-            for mutant in system.mutants() {
+            for mutant in system.properties().mutants {
                 let text = format!(
                     "systems = [\"{}/{}\"]\nseeds = [1]\ntime-limit = \"12s\"",
                     system.name(),
@@ -327,7 +327,7 @@ mod tests {
             path: "/elsewhere/system.toml".into(),
             ..known.clone()
         };
-        test.own_system.as_mut().unwrap().file.clone_from(&relocated.path);
+        test.spec.as_mut().unwrap().file.clone_from(&relocated.path);
         let moved = unit(&test, Some(&relocated), true, 1);
         assert_eq!((&moved.id, &moved.cell), (&planned.id, &planned.cell));
         assert!(

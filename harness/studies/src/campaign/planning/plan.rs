@@ -1,5 +1,4 @@
-//! Creates the plan of a campaign run. `first_seed`, if given, overrides the first seed of every matrix that uses
-//! consecutive seeds.
+//! The plan of a campaign run.
 //!
 //! `plan.jsonl` has a header line and one line per unit. The header contains a hash of the file, which detects a
 //! modified or truncated plan and lets results refer to their plan.
@@ -10,6 +9,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use splitbrain_reports::migrate;
 
 use crate::campaign::planning::file::{CampaignFile, Thresholds};
 use crate::campaign::planning::hunts;
@@ -102,7 +102,7 @@ impl Unit {
         let mut hash = Sha256::new();
         for argument in arguments {
             // Arguments contain no NUL, so this separator distinguishes ["ab", "c"] from ["a", "bc"].
-            hash.update(&argument);
+            hash.update(migrate::hashed_argument(&argument));
             hash.update([0]);
         }
         let mut id = hex(&hash.finalize());
@@ -157,7 +157,7 @@ impl Unit {
     /// The model that all read modes are checked against, if it overrides their own claims.
     #[must_use]
     pub fn claim(&self) -> Option<&str> {
-        self.argument("claim")
+        self.argument("consistency")
     }
 
     pub(super) fn argument(&self, name: &str) -> Option<&str> {
@@ -311,12 +311,15 @@ impl Plan {
                     .map_err(|error| format!("line {number} is not a valid unit: {error}"))
             })
             .collect::<std::result::Result<Vec<Unit>, String>>()?;
-        let plan = Self { header, units };
+        let mut plan = Self { header, units };
         if plan.units.len() != plan.header.units || plan.content_hash() != plan.header.hash {
             return Err(
                 "the plan was changed or truncated: its hash does not match; recreate it with `splitbrain campaign plan`"
                     .to_owned(),
             );
+        }
+        for word in plan.units.iter_mut().flat_map(|unit| &mut unit.arguments) {
+            *word = migrate::argument(word);
         }
         Ok(plan)
     }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::assessment::Limit;
+use splitbrain_reports::migrate;
 
 use crate::bugs::{Checks, Faults, Occurrence, Replay, Symptom};
 use crate::campaign::execution::builds::Builds;
@@ -14,7 +15,7 @@ use crate::campaign::storage::directory::{CampaignFolder, write_durably};
 use crate::campaign::tracking::Reproducer;
 use crate::failure::{Failure, Result};
 
-/// One observation. A new field must be omitted at its default, or an old event would get another hash.
+/// One observation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Event {
@@ -24,8 +25,11 @@ pub(crate) enum Event {
     Tracking,
     /// The nightly run was never finished, so nobody has seen its report.
     Abandoned,
-    /// A release after 4c60f84 executed the nightly run, so the IDs of its bugs do not depend on their faults.
+    /// Marks the format of the nightly run: the IDs of its bugs depend only on their symptoms.
     IdentityBySymptom,
+    /// The known issues of the bugs that spread or regress in the nightly run need no renewal afterward.
+    #[serde(skip)]
+    KnownIssuesRenewed,
     /// `campaign close` was invoked after the nightly run, and after `number` other such events.
     Closed {
         number: usize,
@@ -59,8 +63,6 @@ pub(crate) enum Event {
         system: String,
         limit: Limit,
     },
-    /// Only release 4c60f84 wrote this.
-    Unmasked(String),
     /// A signal ended a hunt, which has no record. Its time counts against the budget.
     Interrupted {
         unit: String,
@@ -96,6 +98,23 @@ pub(crate) struct Found {
     /// The bug whose test it repeated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) replayed: Option<String>,
+}
+
+impl Found {
+    /// The investigation of one of its bugs, among the events of its nightly run.
+    pub(crate) fn investigation<'a>(
+        &self,
+        bug: &Occurrence,
+        events: &'a [Event],
+    ) -> Option<&'a Investigated> {
+        let mut investigations = events.iter().filter_map(|event| match event {
+            Event::Investigated(it) => Some(it),
+            _ => None,
+        });
+        investigations.find(|it| {
+            Some(&it.run) == self.run.as_ref() && it.symptom == bug.symptom && it.location == bug.location
+        })
+    }
 }
 
 /// What shrinking and repeating a run established about one of its bugs.
@@ -138,6 +157,13 @@ pub(crate) struct Replayed {
     pub(crate) wall_ms: u64,
 }
 
+/// An event as it is stored. Merging copies the text, so that the hash still identifies it.
+pub(crate) struct EventFile {
+    pub(crate) hash: String,
+    pub(crate) text: String,
+    event: Option<Event>,
+}
+
 impl Event {
     /// Its hash, and its text on one line.
     pub(crate) fn encode(&self) -> (String, String) {
@@ -145,13 +171,14 @@ impl Event {
         (sha256(text.as_bytes()), text)
     }
 
-    /// The reverse of [`Self::encode`].
-    pub(crate) fn decode(hash: &str, text: &str) -> std::result::Result<Self, String> {
+    /// The reverse of [`Self::encode`]. Returns `None` for an event that has no meaning.
+    pub(crate) fn decode(hash: &str, text: &str) -> std::result::Result<Option<Self>, String> {
         if sha256(text.as_bytes()) != hash {
             return Err("an event is corrupt: its hash does not match; restore it from a backup".to_owned());
         }
-        serde_json::from_str(text)
-            .map_err(|error| format!("an event cannot be read: {error}; upgrade Splitbrain"))
+        let event = serde_json::from_str(text)
+            .and_then(|json| migrate::event(json).map(serde_json::from_value).transpose());
+        event.map_err(|error| format!("an event cannot be read: {error}; upgrade Splitbrain"))
     }
 
     pub(crate) fn store(&self, night: &CampaignFolder) -> Result<()> {
@@ -162,6 +189,14 @@ impl Event {
 
     /// The events of a nightly run, in the order of their hashes.
     pub(crate) fn all(night: &CampaignFolder) -> Result<Vec<Self>> {
+        Ok(Self::files(night)?
+            .into_iter()
+            .filter_map(|file| file.event)
+            .collect())
+    }
+
+    /// The files of those events.
+    pub(crate) fn files(night: &CampaignFolder) -> Result<Vec<EventFile>> {
         let fail = |path: &Path, problem: String| Failure::Input(format!("{}: {problem}", path.display()));
         let directory = directory(night);
         let entries = fs::read_dir(&directory).and_then(|it| it.map(|entry| Ok(entry?.path())).collect());
@@ -174,13 +209,26 @@ impl Event {
         paths.sort();
         let read = |path: &PathBuf| {
             let text = fs::read_to_string(path).map_err(|error| fail(path, error.to_string()))?;
-            let hash = path.file_stem().unwrap_or_default().to_string_lossy();
-            Self::decode(&hash, &text).map_err(|problem| fail(path, problem))
+            let hash = path
+                .file_stem()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into_owned();
+            let event = Self::decode(&hash, &text).map_err(|problem| fail(path, problem))?;
+            Ok(EventFile { hash, text, event })
         };
         paths.iter().map(read).collect()
     }
 
-    /// The builds of a nightly run. Earlier releases recorded none.
+    /// The runs that showed bugs.
+    pub(crate) fn found(events: &[Self]) -> impl Iterator<Item = &Found> {
+        events.iter().filter_map(|event| match event {
+            Self::Found(found) => Some(found),
+            _ => None,
+        })
+    }
+
+    /// The builds of a nightly run, if it recorded them.
     pub(crate) fn builds(events: &[Self]) -> impl Iterator<Item = &Builds> {
         events.iter().filter_map(|event| match event {
             Self::Builds(builds) => Some(builds),

@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::assessment::FindingKind;
+use splitbrain_reports::migrate;
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict, SystemError};
 
 use crate::campaign::planning::plan::{Plan, Unit, sha256};
@@ -199,6 +200,11 @@ impl Record {
                 self.signatures.push(signature.clone());
             }
         }
+    }
+
+    /// The command that repeats the run. The field keeps its stored text, because the hash of the record covers it.
+    pub(crate) fn command(&self) -> String {
+        migrate::command(&self.command)
     }
 
     /// Whether the harness or the host failed, and nothing was found. Only such a unit may be run again.

@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::migrate;
 
 use crate::campaign::planning::file::CampaignFile;
 use crate::campaign::planning::plan::Plan;
@@ -16,7 +17,7 @@ use crate::store::DASHBOARD_LINK;
 
 const SETUP: &str = "setup.json";
 
-/// The file `setup.json`. The directories of earlier releases have none.
+/// The file `setup.json`. It is optional.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Setup {
     /// Identifies the contents of the campaign file and its system files.
@@ -35,7 +36,11 @@ impl Setup {
             ))
         };
         match fs::read_to_string(&path) {
-            Ok(text) => serde_json::from_str(&text).map_err(|error| fail(&error)),
+            Ok(text) => {
+                let mut json = serde_json::from_str(&text).map_err(|error| fail(&error))?;
+                migrate::setup(&mut json);
+                serde_json::from_value(json).map_err(|error| fail(&error))
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
             Err(error) => Err(fail(&error)),
         }

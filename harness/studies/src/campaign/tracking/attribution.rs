@@ -3,14 +3,12 @@
 //! A finding belongs to the bug that has its symptom, unless the evidence [rules that bug out](Bug::is_ruled_out). Violations
 //! of consistency are one bug if they begin in the same build, or if one test shows them in turn.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 use splitbrain_reports::build::Build;
 
 use super::bug::{Bug, State, StoredRun};
 use super::ledger::{Context, Ledger};
-use super::legacy;
 use super::targets::TargetId;
 use crate::bugs::{Faults, Occurrence, Symptom};
 use crate::campaign::planning::plan::Unit;
@@ -57,44 +55,17 @@ impl Observation<'_> {
     fn needs(&self) -> Option<&Faults> {
         self.investigation?.shrunk.as_ref().map(|(faults, _)| faults)
     }
-
-    /// The ID of a bug that it defines. In release 4c60f84, that depended on the faults.
-    fn id(&self, context: &Context<'_>) -> String {
-        let faults = self.needs().unwrap_or(&self.occurrence.suspects);
-        let faults = Vec::from_iter(faults.iter().filter(|_| context.is_of_earlier_release));
-        let identity = (&self.found.system, &self.occurrence.symptom, faults);
-        Bug::id_of(&serde_json::to_string(&identity).expect("it is plain data"))
-    }
 }
 
 impl Ledger {
     pub(super) fn add_findings(&mut self, context: &Context<'_>) {
-        let (mut runs, mut investigations) = (Vec::new(), Vec::new());
-        for event in context.events {
-            match event {
-                Event::Found(found) => runs.push(found),
-                Event::Investigated(it) => investigations.push(it),
-                _ => {}
-            }
-        }
-        let recorded: BTreeSet<&String> = runs.iter().filter_map(|it| it.unit.as_ref()).collect();
-        let others = context
-            .night
-            .clean_records()
-            .filter(|(unit, _)| !recorded.contains(&unit.id));
-        let others = Vec::from_iter(others.filter_map(|(unit, record)| legacy::found(unit, record)));
         let mut all = Vec::new();
-        for found in runs.into_iter().chain(&others) {
+        for found in Event::found(context.events) {
             for occurrence in &found.occurrences {
-                let is_of = |it: &&&Investigated| {
-                    Some(&it.run) == found.run.as_ref()
-                        && it.symptom == occurrence.symptom
-                        && it.location == occurrence.location
-                };
                 all.push(Observation {
                     found,
                     occurrence,
-                    investigation: investigations.iter().find(is_of).copied(),
+                    investigation: found.investigation(occurrence, context.events),
                     unit: found
                         .unit
                         .as_deref()
@@ -171,11 +142,12 @@ impl Ledger {
 
     /// Adds a new bug, and returns its position.
     fn create(&mut self, context: &Context<'_>, seen: &Observation<'_>) -> usize {
-        let mut id = seen.id(context);
+        let reported = &seen.occurrence.reported_id;
+        let own = || Bug::id_for(&seen.found.system, &seen.occurrence.symptom, &Faults::new());
+        let mut id = reported.clone().unwrap_or_else(own);
         // An acknowledgement of another bug must not cover this one.
-        let is_taken = |bug: &Bug, id: &String| {
-            bug.id == *id || !context.is_of_earlier_release && bug.other_ids.contains(id)
-        };
+        let is_taken =
+            |bug: &Bug, id: &String| bug.id == *id || reported.is_none() && bug.other_ids.contains(id);
         while self.bugs.iter().any(|bug| is_taken(bug, &id)) {
             id = Bug::id_of(&id);
         }
@@ -193,10 +165,9 @@ impl Ledger {
             .zip(previous)
             .is_some_and(|(all, previous)| all.contains(previous));
         let bug = &mut self.bugs[at];
-        if context.is_of_earlier_release {
-            // A second bug with the same symptom and faults had the hash of the first one's ID.
-            let id = seen.id(context);
-            bug.other_ids.extend([Bug::id_of(&id), id]);
+        if let Some(id) = &seen.occurrence.reported_id {
+            // A second bug with the same ID was reported under the hash of that ID.
+            bug.other_ids.extend([Bug::id_of(id), id.clone()]);
             bug.other_ids.remove(&bug.id);
         }
         let is_other_target = !bug.targets.is_empty() && !bug.targets.contains(&target);

@@ -8,8 +8,9 @@ use splitbrain_reports::build::Build;
 
 use super::evidence::Evidence;
 use super::reproducer::Reproducer;
+use super::signature_history::QUIET_NIGHTS_MIN;
 use super::targets::TargetId;
-use crate::bugs::{Checks, Faults, Identity, Occurrence, Replay};
+use crate::bugs::{Checks, Faults, Identity, Occurrence, Replay, Symptom};
 use crate::campaign::planning::plan::sha256;
 
 /// How many reproducers a bug keeps.
@@ -26,10 +27,8 @@ pub(crate) enum State {
     Regressed,
     Open,
     Fixed,
-    /// The user has closed it.
+    /// The user has closed it, or it is [quiet](Bug::is_quiet).
     Closed,
-    /// An earlier release found it and then no longer saw it. Those recorded no builds, so it cannot be called fixed.
-    Quiet,
 }
 
 /// The directory of a run.
@@ -40,11 +39,11 @@ pub(crate) struct StoredRun {
     pub(crate) path: PathBuf,
 }
 
-/// A bug of one system. Planned directories store it, so the fields that release 4c60f84 lacks have defaults.
+/// A bug of one system. Planned directories store it, so a new field needs a default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Bug {
     pub(crate) id: String,
-    /// The IDs of its duplicates, and those that release 4c60f84 gave it for other faults.
+    /// The IDs of its duplicates, and the others under which it was reported.
     #[serde(default)]
     pub(crate) other_ids: BTreeSet<String>,
     pub(crate) state: State,
@@ -102,7 +101,7 @@ pub(crate) struct Bug {
     pub(super) tests: BTreeSet<String>,
     #[serde(flatten)]
     pub(super) evidence: Evidence,
-    /// For a bug of an earlier release, on how many consecutive nightly runs its tests passed.
+    /// For a bug that cannot be replayed, on how many consecutive nightly runs its tests passed.
     pub(super) quiet_nights: u64,
     #[serde(skip)]
     pub(crate) tonight: Activity,
@@ -190,6 +189,26 @@ impl Bug {
 
     pub(super) fn id_of(text: &str) -> String {
         format!("{:.8}", sha256(text.as_bytes()))
+    }
+
+    /// The ID of a bug with this symptom. `faults` distinguish it further.
+    pub(crate) fn id_for(system: &str, symptom: &Symptom, faults: &Faults) -> String {
+        Self::id_of(&serde_json::to_string(&(system, symptom, faults)).expect("it is plain data"))
+    }
+
+    /// Whether it could not be replayed, and was closed because its tests passed in several nightly runs.
+    pub(crate) fn is_quiet(&self) -> bool {
+        self.quiet_nights >= QUIET_NIGHTS_MIN
+    }
+
+    /// Counts a nightly run that could not replay it.
+    pub(super) fn age(&mut self, has_passed: impl Fn(&String) -> bool) {
+        if self.state == State::Open && !self.tonight.is_present() {
+            self.quiet_nights += u64::from(self.tests.iter().any(has_passed));
+            if self.is_quiet() {
+                self.state = State::Closed;
+            }
+        }
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -318,7 +337,7 @@ impl Bug {
     /// Closes it at the user's request. It regresses if a run shows it again.
     pub(super) fn close(&mut self, night: &str) {
         (self.state, self.fixed_on) = (State::Closed, Some(night.to_owned()));
-        self.evidence = Evidence::default();
+        (self.evidence, self.quiet_nights) = (Evidence::default(), 0);
     }
 
     /// Takes over a bug that the user has marked as its duplicate.

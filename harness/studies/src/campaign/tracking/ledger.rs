@@ -9,13 +9,13 @@ use splitbrain_reports::results::RunVerdict;
 
 use super::bug::{Bug, State};
 use super::history::History;
-use super::legacy;
 use super::signature::Signature;
 use super::targets::{TargetId, Targets};
 use crate::bugs::{Identity, Replay};
 use crate::campaign::execution::builds::{Builds, Target};
 use crate::campaign::planning::plan::Unit;
 use crate::campaign::storage::event::{CleanRuns, Event, Replayed};
+use crate::campaign::storage::migrate;
 use crate::campaign::storage::results::Night;
 
 /// A target is not replayed after this many failed starts, until it has started.
@@ -46,8 +46,6 @@ pub(super) struct Context<'a> {
     pub(super) events: &'a [Event],
     pub(super) builds: &'a Builds,
     pub(super) units: BTreeMap<&'a str, &'a Unit>,
-    /// Whether release 4c60f84 or an earlier one executed it.
-    pub(super) is_of_earlier_release: bool,
 }
 
 impl Context<'_> {
@@ -71,6 +69,7 @@ impl Context<'_> {
 impl Ledger {
     /// Adds the next nightly run.
     pub(crate) fn add(&mut self, night: &Night, events: &[Event]) {
+        let events = &migrate::events(night, events);
         let unknown = Builds::default();
         let builds = Event::builds(events).next();
         let context = Context {
@@ -79,7 +78,6 @@ impl Ledger {
             events,
             builds: builds.unwrap_or(&unknown),
             units: night.plan.units.iter().map(|it| (it.id.as_str(), it)).collect(),
-            is_of_earlier_release: !events.contains(&Event::IdentityBySymptom),
         };
         self.begin(&context);
         // Replays come first, because they decide to which bug a finding belongs.
@@ -88,7 +86,14 @@ impl Ledger {
         self.add_clean_runs(&context);
         self.conclude(&context);
         let passed = self.passed_tests(&context);
-        legacy::age(&mut self.bugs, |test| passed.contains_key(test), builds.is_none());
+        // A replay needs a reproducer, and a build to which its result applies.
+        for bug in self
+            .bugs
+            .iter_mut()
+            .filter(|it| builds.is_none() || it.reproducers.is_empty())
+        {
+            bug.age(|test| passed.contains_key(test));
+        }
         self.passed.extend(passed);
         self.add_decisions(&context);
     }
@@ -225,8 +230,7 @@ impl Ledger {
             Event::Clean(runs) => Some(runs),
             _ => None,
         });
-        let derived = Vec::from_iter(legacy::clean_runs(context));
-        for CleanRuns { unit, runs, .. } in stored.chain(&derived) {
+        for CleanRuns { unit, runs, .. } in stored {
             let Some(unit) = context.units.get(unit.as_str()) else {
                 continue;
             };
@@ -264,8 +268,7 @@ impl Ledger {
                 bug.last_good_build = self.history.last_good(bug, *target, bug.evidence.planned_rate);
             }
             let has_worsened = bug.state == State::Regressed || !bug.tonight.spread.is_empty();
-            // In release 4c60f84, an acknowledgement applied again after one nightly run.
-            if has_worsened && !context.is_of_earlier_release {
+            if has_worsened && !context.events.contains(&Event::KnownIssuesRenewed) {
                 bug.worsened = Some(context.name.to_owned());
             }
         }

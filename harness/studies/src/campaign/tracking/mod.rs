@@ -9,7 +9,6 @@ mod evidence;
 mod history;
 pub mod known_issues;
 mod ledger;
-mod legacy;
 mod reproducer;
 pub mod signature;
 pub mod signature_history;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::assessment::{ClosedBy, Gap};
+use splitbrain_reports::migrate;
 use splitbrain_reports::results::RunResults;
 
 use crate::bugs::FailureRate;
@@ -47,9 +48,8 @@ pub(crate) struct Reproducer {
     /// The least evidence with which it has shown the bug.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     baseline: Option<Baseline>,
-    /// False if release 4c60f84 stored it, whose arguments omit that release's defaults.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) has_current_defaults: bool,
+    /// The options that were defaults when it was stored, and no longer are. They are not part of its ID.
+    pub(crate) defaults: Vec<String>,
 }
 
 /// A short test seldom has all the evidence for a pass, although it shows its bug.
@@ -88,7 +88,7 @@ impl Reproducer {
             schedule: None,
             load_ms: unit.time_limit.as_millis(),
             baseline: None,
-            has_current_defaults: true,
+            defaults: Vec::new(),
             rate: FailureRate::default(),
         }
     }
@@ -114,7 +114,7 @@ impl Reproducer {
             schedule: test.schedule_file.is_some().then(schedule),
             load_ms: expected_load(&test).as_millis() as u64,
             baseline: None,
-            has_current_defaults: true,
+            defaults: Vec::new(),
             rate: FailureRate::default(),
         }
     }
@@ -122,8 +122,9 @@ impl Reproducer {
     /// The same test without any fault.
     pub(crate) fn without_faults(&self) -> Self {
         let mut test = self.clone();
-        test.arguments
-            .retain(|word| !FAULT_OPTIONS.iter().any(|it| word.starts_with(it)));
+        for words in [&mut test.arguments, &mut test.defaults] {
+            words.retain(|word| !FAULT_OPTIONS.iter().any(|it| word.starts_with(it)));
+        }
         if test.schedule.take().is_some() {
             // The time limit of a schedule does not include its waits for triggers.
             let limit = test.arguments.iter_mut().find(|it| it.starts_with(TIME_LIMIT));
@@ -157,7 +158,8 @@ impl Reproducer {
 
     /// Identifies the test, whatever its target and its rate.
     pub(crate) fn id(&self) -> String {
-        let text = serde_json::to_string(&(&self.arguments, &self.schedule)).expect("they are strings");
+        let arguments = Vec::from_iter(self.arguments.iter().map(|it| migrate::hashed_argument(it)));
+        let text = serde_json::to_string(&(arguments, &self.schedule)).expect("they are strings");
         format!("{:.16}", sha256(text.as_bytes()))
     }
 
@@ -168,20 +170,7 @@ impl Reproducer {
 
     /// The arguments that give it its original load and faults.
     fn options(&self) -> Vec<String> {
-        let has = |prefix: &str| self.arguments.iter().any(|word| word.starts_with(prefix));
-        let is_register = self.arguments.iter().any(|word| word == "--workload=register");
-        let former_defaults = [
-            (
-                "--key-distribution=hot-and-cold",
-                is_register && !has("--key-distribution="),
-            ),
-            ("--timing=scheduled", has("--nemesis=") && !has("--timing=")),
-        ];
-        let added = former_defaults
-            .iter()
-            .filter(|(_, applies)| *applies && !self.has_current_defaults);
-        let added = added.map(|(word, _)| (*word).to_owned());
-        self.arguments.iter().cloned().chain(added).collect()
+        [&self.arguments[..], &self.defaults].concat()
     }
 
     /// The command that runs it against `target`, in `store`.
@@ -249,30 +238,26 @@ mod tests {
     }
 
     #[test]
-    fn a_released_reproducer_keeps_its_load_and_its_faults() {
-        let words = ["--system=raft", "--workload=register", "--nemesis=kill"].map(str::to_owned);
-        let (target, arguments) = Target::split(&words);
-        let current = Reproducer {
-            target,
-            arguments,
-            schedule: None,
-            load_ms: 30_000,
-            rate: FailureRate::default(),
-            baseline: None,
-            has_current_defaults: true,
-        };
-        assert_eq!(current.options(), words[1..]);
-        let mut stored = serde_json::to_value(&current).unwrap();
-        stored
-            .as_object_mut()
-            .unwrap()
-            .remove("has-current-defaults")
-            .unwrap();
-        let released: Reproducer = serde_json::from_value(stored).unwrap();
+    fn a_stored_reproducer_keeps_its_id_its_load_and_its_faults() {
+        let arguments = ["--workload=register", "--nemesis=kill", "--claim=legal"];
+        let stored = serde_json::json!({"found": {"reproducer": {
+            "target": ["--system=raft"], "arguments": arguments, "schedule": null, "load-ms": 30_000,
+            "rate": FailureRate::default(),
+        }}});
+        let test = Reproducer::deserialize(&migrate::event(stored).unwrap()["found"]["reproducer"]).unwrap();
         assert_eq!(
-            released.options()[2..],
-            ["--key-distribution=hot-and-cold", "--timing=scheduled"]
+            test.options()[2..],
+            [
+                "--consistency=legal",
+                "--key-distribution=hot-and-cold",
+                "--timing=scheduled"
+            ]
         );
-        assert_eq!(released.id(), current.id());
+        assert_eq!(
+            test.without_faults().defaults,
+            ["--key-distribution=hot-and-cold"]
+        );
+        let hashed = serde_json::to_vec(&(arguments, ())).unwrap();
+        assert_eq!(test.id(), sha256(&hashed)[..16]);
     }
 }

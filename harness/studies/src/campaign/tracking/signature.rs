@@ -218,6 +218,7 @@ mod tests {
             read_mode: read_mode.into(),
             claim: "linearizable".into(),
             claim_overridden: false,
+            lacks_operations: false,
             promise: String::new(),
             verdict: ClaimVerdict::Invalid,
             reason: String::new(),

@@ -9,7 +9,7 @@ use splitbrain_checker::history::{self, History, Op, ReadModeId};
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::staleness::staleness;
 use splitbrain_checker::versions::Ordered;
-use splitbrain_reports::comparison::{Cell, Example, Isolation, Outcome, Row, RowDetails};
+use splitbrain_reports::comparison::{Cell, Example, Isolation, Outcome, Row};
 use splitbrain_reports::read_cost::Role;
 use splitbrain_reports::results::{ClaimVerdict, Counterexample, NemesisEvent, RunResults, RunVerdict};
 
@@ -382,8 +382,8 @@ fn stale_example(part: &History, episodes: &[Episode<'_>], read_mode: &str) -> O
 }
 
 /// The cell of a read mode under the random faults, from its `rows` in all cluster sizes: the worst of them.
-pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetails)>) -> Option<Cell> {
-    let rank = |(row, _): &&(Row, RowDetails)| {
+pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<Cell> {
+    let rank = |row: &&Row| {
         let model = row
             .strongest_model
             .as_ref()
@@ -396,13 +396,9 @@ pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetai
             model,
         )
     };
-    let (row, details) = rows.max_by_key(rank)?;
+    let row = rows.max_by_key(rank)?;
     let (outcome, example, anomaly) = match row.verdict {
-        ClaimVerdict::Invalid => (
-            Outcome::Violation,
-            &row.counterexample,
-            details.anomaly.as_deref(),
-        ),
+        ClaimVerdict::Invalid => (Outcome::Violation, &row.counterexample, row.anomaly.as_deref()),
         _ if row.stale_example.is_some() => (Outcome::Allowed, &row.stale_example, Some("stale-read")),
         ClaimVerdict::Valid => (Outcome::Held, &None, None),
         ClaimVerdict::Unknown => (Outcome::NotTested, &None, None),
@@ -413,7 +409,7 @@ pub(super) fn of_random_faults<'a>(rows: impl Iterator<Item = &'a (Row, RowDetai
     let mut cell = Cell::not_tested(&row.contestant, &row.read_mode, reason);
     cell.outcome = outcome;
     cell.model.clone_from(&row.strongest_model);
-    cell.clients_moved = details.clients_moved;
+    cell.clients_moved = row.clients_moved;
     cell.refuted = example.as_ref().map(|example| example.ops.model.clone());
     cell.anomaly = anomaly.map(str::to_owned);
     cell.example.clone_from(example);

@@ -22,7 +22,7 @@ use std::num::NonZeroUsize;
 
 use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::sandbox;
-use splitbrain_reports::comparison::{self as report, Cell, Row, RowDetails};
+use splitbrain_reports::comparison::{self as report, Cell, Row};
 
 use self::plan::Group;
 use super::child_run::{Assessments, ChildRun};
@@ -216,16 +216,12 @@ impl Selection {
 
 /// The matrix: a column for the `rows` of the shared faults, if there were any, and one for each scenario. It is empty
 /// without scenarios.
-pub(super) fn matrix(
-    rows: &[(Row, RowDetails)],
-    has_faults: bool,
-    columns: Vec<Column>,
-) -> Vec<report::Scenario> {
+pub(super) fn matrix(rows: &[Row], has_faults: bool, columns: Vec<Column>) -> Vec<report::Scenario> {
     if columns.is_empty() {
         return Vec::new();
     }
     let mut modes: Vec<(&str, &str)> = Vec::new();
-    for (row, _) in rows {
+    for row in rows {
         if !modes.contains(&(&row.contestant, &row.read_mode)) {
             modes.push((&row.contestant, &row.read_mode));
         }
@@ -233,7 +229,7 @@ pub(super) fn matrix(
     let random = modes.iter().filter_map(|(label, mode)| {
         cells::of_random_faults(
             rows.iter()
-                .filter(|(row, _)| row.contestant == *label && row.read_mode == *mode),
+                .filter(|row| row.contestant == *label && row.read_mode == *mode),
         )
     });
     let random = report::Scenario::new(

@@ -201,7 +201,7 @@ impl Subject<'_> {
             observers: on_observers.then_some(OBSERVERS),
             read_mode: group.iter().map(|mode| mode.name.to_owned()).collect(),
             // The claim does not apply, but the history still shows what these reads return.
-            claim: self
+            consistency: self
                 .breaks_assumption(scenario, group[0])
                 .then(|| "legal".to_owned()),
             workload: Some(test.workload.clone()),

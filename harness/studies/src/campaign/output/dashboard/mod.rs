@@ -27,8 +27,6 @@ use units::Places;
 
 const LIMITS_LISTED: usize = 3;
 
-pub use crate::compat::campaign::of_nights;
-
 /// How many known shapes of a failure are shown.
 const SHAPES_MAX: usize = 3;
 

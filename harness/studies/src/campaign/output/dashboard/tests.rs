@@ -40,7 +40,7 @@ fn merged(root: &Path, nights: usize, units: u64) -> PathBuf {
 fn the_gate_and_the_new_bugs_come_first() {
     let root = tempfile::tempdir().unwrap();
     let file = merged(root.path(), 3, 20);
-    let pages = of_nights(&file).unwrap();
+    let pages = Dashboards::default().write(&file).unwrap();
     assert_eq!(pages, [root.path().join("campaign.html")]);
     let html = fs::read_to_string(&pages[0]).unwrap();
     let (head, _) = html.split_once("</header>").unwrap();
@@ -110,16 +110,16 @@ fn a_shard_is_shown_alone_unless_others_share_the_directory() {
 fn databases_in_one_directory_have_a_page_each() {
     let root = tempfile::tempdir().unwrap();
     let file = merged(root.path(), 1, 4);
-    let page = of_nights(&file).unwrap();
+    let page = Dashboards::default().write(&file).unwrap();
     let html = fs::read_to_string(&page[0]).unwrap();
     let other = root.path().join("other.sqlite");
     fs::copy(&file, &other).unwrap();
-    let pages = of_nights(&other).unwrap();
+    let pages = Dashboards::default().write(&other).unwrap();
     assert_eq!(pages, [root.path().join("campaign-other-synthetic.html")]);
     assert_eq!(fs::read_to_string(&page[0]).unwrap(), html);
     // Each keeps its name when it is regenerated.
-    assert_eq!(of_nights(&file).unwrap(), page);
-    assert_eq!(of_nights(&other).unwrap(), pages);
+    assert_eq!(Dashboards::default().write(&file).unwrap(), page);
+    assert_eq!(Dashboards::default().write(&other).unwrap(), pages);
 }
 
 /// A night of a campaign by the name `other`.
@@ -143,10 +143,11 @@ fn of_another_campaign(root: &Path) -> CampaignFolder {
 fn campaigns_that_share_a_file_have_a_page_each() {
     let root = tempfile::tempdir().unwrap();
     let file = merged(root.path(), 1, 4);
-    of_nights(&file).unwrap();
+    Dashboards::default().write(&file).unwrap();
     let directory = of_another_campaign(root.path());
     Nights::create(&file).unwrap().merge(&[directory]).unwrap();
-    let names: Vec<_> = of_nights(&file)
+    let names: Vec<_> = Dashboards::default()
+        .write(&file)
         .unwrap()
         .iter()
         .map(|page| page.file_name().unwrap().to_string_lossy().into_owned())
@@ -162,12 +163,12 @@ fn campaigns_that_share_a_file_have_a_page_each() {
 fn a_file_of_several_campaigns_leaves_the_page_of_another_file_alone() {
     let root = tempfile::tempdir().unwrap();
     let file = merged(root.path(), 1, 4);
-    let page = of_nights(&file).unwrap();
+    let page = Dashboards::default().write(&file).unwrap();
     let second = root.path().join("second.sqlite");
     fs::copy(&file, &second).unwrap();
     let directory = of_another_campaign(root.path());
     Nights::create(&second).unwrap().merge(&[directory]).unwrap();
-    assert_eq!(of_nights(&second).unwrap().len(), 2);
+    assert_eq!(Dashboards::default().write(&second).unwrap().len(), 2);
     assert!(page[0].exists());
 }
 
@@ -176,7 +177,7 @@ fn a_file_of_several_campaigns_leaves_the_page_of_another_file_alone() {
 fn the_page_of_ten_thousand_units_over_thirty_nights_stays_below_five_megabytes() {
     let root = tempfile::tempdir().unwrap();
     let file = merged(root.path(), 30, 334);
-    let pages = of_nights(&file).unwrap();
+    let pages = Dashboards::default().write(&file).unwrap();
     let html = fs::read_to_string(&pages[0]).unwrap();
     assert!(html.len() < 5_000_000, "{} bytes", html.len());
     assert!(!html.contains("Oldest runs omitted"), "all of them are listed");

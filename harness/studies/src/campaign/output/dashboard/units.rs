@@ -62,7 +62,7 @@ impl Places {
                 let path = path.display().to_string();
                 (crate::rerun::repro(&path), kept)
             }
-            None => (record.command.clone(), Kept::Nothing),
+            None => (record.command(), Kept::Nothing),
         }
     }
 }
@@ -237,7 +237,7 @@ mod tests {
         let kept = |record: &Record| places.reproduction("2026-01-31", record);
         assert_eq!(kept(&record).1, Kept::Nothing);
         record.run = Some("runs/u/x/1".into());
-        assert_eq!(kept(&record), (record.command.clone(), Kept::Nothing));
+        assert_eq!(kept(&record), (record.command(), Kept::Nothing));
         std::fs::write(run.join("history.jsonl.gz"), "").unwrap();
         assert_eq!(kept(&record).1, Kept::Smaller);
         std::fs::write(run.join("report.html"), "").unwrap();

@@ -111,7 +111,6 @@ fn not_passed(kind: NonSuccessKind, type_name: &str, message: &str) -> TestCaseS
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::output::formats::junit;
     use crate::campaign::storage::results::Night;
     use crate::campaign::synthetic;
 
@@ -135,7 +134,9 @@ mod tests {
             Some(record)
         });
         let records = records.collect();
-        let report = junit(&Findings::of_night(Night { plan, records }, None)).unwrap();
+        let report = crate::campaign::report::Report::from(Findings::of_night(Night { plan, records }, None))
+            .junit()
+            .unwrap();
         let parsed = Report::deserialize_from_str(&report).unwrap();
         assert_eq!(
             (parsed.tests, parsed.failures, parsed.errors),

@@ -212,12 +212,11 @@ fn cell(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::output::formats::markdown;
     use crate::campaign::output::summary::Findings;
     use crate::campaign::storage::results::Night;
     use crate::campaign::synthetic;
 
-    fn findings(units: u64, reason: &str) -> Findings {
+    fn findings(units: u64, reason: &str) -> Report {
         let plan = synthetic::plan("2026-01-31", units);
         let records = plan.units.iter().map(|unit| {
             let mut record = synthetic::record(&plan, unit, RunVerdict::Violation, "a");
@@ -225,16 +224,18 @@ mod tests {
             Some(record)
         });
         let records = records.collect();
-        Findings::of_nights(vec![Night { plan, records }], None, None).unwrap()
+        Findings::among(&[Night { plan, records }], None, None)
+            .unwrap()
+            .into()
     }
 
     #[test]
     fn a_summary_keeps_within_its_limit_and_counts_the_omitted_rows() {
         let findings = findings(400, &"long ".repeat(300));
-        let whole = markdown(&findings, usize::MAX);
+        let whole = findings.markdown(usize::MAX);
         assert!(whole.matches("\n| raft: ").count() == 200 && !whole.contains("left out"));
         for max in [2_000, 20_000, 100_000] {
-            let cut = markdown(&findings, max);
+            let cut = findings.markdown(max);
             assert!(cut.len() <= max, "{} of {max}", cut.len());
             let shown = cut.matches("\n| raft: ").count();
             let omitted: usize = cut
@@ -254,7 +255,7 @@ mod tests {
     #[test]
     fn the_output_of_a_run_is_not_markup() {
         let hostile = "<script>alert(1)</script> | x | [a](javascript:b) `c`\n# d @everyone";
-        let text = markdown(&findings(2, hostile), usize::MAX);
+        let text = findings(2, hostile).markdown(usize::MAX);
         for markup in ["<script", "](", "`c`", "\n# d", "@everyone", "| x |"] {
             assert!(!text.contains(markup), "{markup}: {text}");
         }

@@ -7,8 +7,6 @@ mod text;
 
 pub use markdown::STEP_SUMMARY_MAX;
 
-pub use crate::compat::campaign::{junit, markdown, prometheus, text};
-
 use crate::campaign::execution::builds::Target;
 use crate::campaign::output::report::Report;
 use crate::campaign::output::summary::Findings;
@@ -37,7 +35,7 @@ fn reproduction(findings: &Findings, record: &Record) -> String {
     });
     match run {
         Some(run) => crate::rerun::repro(&run.display().to_string()),
-        None => record.command.clone(),
+        None => record.command(),
     }
 }
 

@@ -129,7 +129,6 @@ mod tests {
     use splitbrain_reports::results::RunVerdict;
 
     use super::*;
-    use crate::campaign::output::formats::prometheus;
     use crate::campaign::output::summary::Findings;
     use crate::campaign::storage::results::Night;
     use crate::campaign::synthetic;
@@ -145,7 +144,8 @@ mod tests {
             Some(synthetic::record(&plan, unit, verdict, "a"))
         });
         let records = records.collect();
-        let text = prometheus(&Findings::of_nights(vec![Night { plan, records }], None, None).unwrap());
+        let text =
+            Report::from(Findings::among(&[Night { plan, records }], None, None).unwrap()).prometheus();
         assert!(text.contains("planted=\"false\",state=\"new\"} 0\n"), "{text}");
         assert!(text.contains("planted=\"true\",state=\"new\"} 1\n"), "{text}");
     }
@@ -154,7 +154,8 @@ mod tests {
     fn units_not_run_are_counted_separately_and_each_line_is_a_sample() {
         let plan = synthetic::plan("2026-01-31", 6);
         let records = vec![None; plan.units.len()];
-        let text = prometheus(&Findings::of_nights(vec![Night { plan, records }], None, None).unwrap());
+        let text =
+            Report::from(Findings::among(&[Night { plan, records }], None, None).unwrap()).prometheus();
         assert!(
             text.contains("system=\"raft\",planted=\"false\",verdict=\"not-run\"} 3\n"),
             "{text}"

@@ -208,7 +208,6 @@ fn signatures(sightings: &[&Sighting], width: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::output::formats::text;
     use crate::campaign::output::summary::Findings;
     use crate::campaign::storage::results::Night;
     use crate::campaign::synthetic;
@@ -220,7 +219,7 @@ mod tests {
             .iter()
             .filter(|system| ["raft", "zab"].contains(&system.name()));
         let mutants = nightly.flat_map(|system| {
-            (system.mutants().iter()).map(|mutant| format!("{}/{}", system.name(), mutant.name))
+            (system.properties().mutants.iter()).map(|mutant| format!("{}/{}", system.name(), mutant.name))
         });
         let tally = Tally {
             units: 1000,
@@ -249,7 +248,7 @@ mod tests {
             Some(record)
         });
         let records = records.collect();
-        let text = text(&Findings::of_night(Night { plan, records }, None), 200);
+        let text = Report::from(Findings::of_night(Night { plan, records }, None)).text(200);
         assert_eq!(
             text.matches("too little of seed").count(),
             WITHOUT_VERDICT_MAX,

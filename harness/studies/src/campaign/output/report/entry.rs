@@ -81,7 +81,7 @@ pub(crate) struct Entry {
     /// Whether it is open, and this nightly run should have shown that it is present or fixed, but did neither.
     #[serde(skip)]
     pub(crate) is_undecided: bool,
-    /// Whether it spread or regressed in a nightly run of release 4c60f84, in which no known issue covered that.
+    /// Whether it spread or regressed in this nightly run, although its known issue needs no renewal afterward.
     #[serde(skip)]
     pub(crate) has_spread: bool,
     /// Whether its known issue has expired or needs a renewal, which makes it count as new.
@@ -200,7 +200,6 @@ impl Entry {
             State::Open => "open",
             State::Fixed => "fixed",
             State::Closed => "closed",
-            State::Quiet => "quiet",
         }
     }
 
@@ -302,8 +301,13 @@ fn status(bug: &Bug) -> String {
         }
         (State::Fixed, _) if bug.is_failed_start => "The cluster has started again.".to_owned(),
         (State::Fixed, _) => format!("Fixed after {clean}; {rate} before."),
+        (State::Closed, _) if bug.is_quiet() => {
+            format!(
+                "Closed because it could not be replayed, and was not seen after {}.",
+                bug.last_seen
+            )
+        }
         (State::Closed, _) => format!("Closed with `campaign close`; last seen on {}.", bug.last_seen),
-        (State::Quiet, _) => format!("Not seen since {}, before builds were recorded.", bug.last_seen),
         _ if bug.is_failed_start && tonight.runs > 0 => "The cluster failed to start.".to_owned(),
         _ if !tonight.is_present() && !tonight.unstarted_targets.is_empty() => {
             format!(

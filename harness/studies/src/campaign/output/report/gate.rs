@@ -16,7 +16,7 @@ use crate::run;
 const TESTED_PERCENT_MIN: u64 = 50;
 
 /// The error for `--fail-on new` without a database.
-pub(crate) const NO_HISTORY: &str = "finding new failures requires earlier results: merge the directory with `splitbrain \
+const NO_HISTORY: &str = "finding new failures requires earlier results: merge the directory with `splitbrain \
     campaign merge DIR -o nights.sqlite`, then run `campaign status` on that database";
 
 /// How many IDs a sentence lists.
@@ -101,7 +101,6 @@ impl Report {
     }
 
     /// Whether the gate passes and why, in one sentence.
-    #[doc(hidden)]
     #[must_use]
     pub fn gate_sentence(&self, fail_on: FailOn) -> String {
         let (verdict, reason) = self.gate(fail_on);

@@ -12,7 +12,6 @@ use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunVerdict;
 
 pub(crate) use self::entry::Entry;
-pub(crate) use self::gate::NO_HISTORY;
 use crate::campaign::execution::builds::Builds;
 use crate::campaign::output::formats::title;
 use crate::campaign::output::summary::Findings;

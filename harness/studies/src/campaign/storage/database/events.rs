@@ -25,8 +25,8 @@ pub(super) fn merge(
     directory: &CampaignFolder,
 ) -> Result<()> {
     let (campaign, night) = (&header.campaign, &header.night);
-    for event in Event::all(directory)? {
-        insert(transaction, name, header, &event)?;
+    for file in Event::files(directory)? {
+        insert(transaction, name, header, (file.hash, file.text))?;
     }
     if Event::builds(&read(transaction, name, campaign, night)?).count() <= 1 {
         return Ok(());
@@ -38,8 +38,12 @@ pub(super) fn merge(
     )))
 }
 
-fn insert(connection: &Connection, name: &str, header: &Header, event: &Event) -> Result<()> {
-    let (hash, text) = event.encode();
+fn insert(
+    connection: &Connection,
+    name: &str,
+    header: &Header,
+    (hash, text): (String, String),
+) -> Result<()> {
     let statement = connection.prepare_cached("INSERT OR IGNORE INTO event VALUES (?1, ?2, ?3, ?4)");
     let inserted =
         statement.and_then(|mut it| it.execute(params![header.campaign, header.night, hash, text]));
@@ -55,7 +59,9 @@ fn read(connection: &Connection, name: &str, campaign: &str, night: &str) -> Res
             .collect()
     };
     let rows = rows().map_err(|error| failure(name, &error))?;
-    let events = rows.iter().map(|(hash, text)| Event::decode(hash, text));
+    let events = rows
+        .iter()
+        .filter_map(|(hash, text)| Event::decode(hash, text).transpose());
     let damaged = |problem| Failure::Input(format!("{name}: {campaign}, nightly run {night}: {problem}"));
     events.collect::<std::result::Result<_, _>>().map_err(damaged)
 }
@@ -71,7 +77,7 @@ impl Nights {
 
     /// Adds an event that no directory has to a nightly run.
     pub(crate) fn add_event(&self, header: &Header, event: &Event) -> Result<()> {
-        insert(&self.connection, &self.name, header, event)
+        insert(&self.connection, &self.name, header, event.encode())
     }
 
     /// The bugs after all nightly runs whose labels sort before `end`.

@@ -233,7 +233,7 @@ fn the_failures_of_an_earlier_release_become_bugs() {
         .night(None)
         .night(None)
         .night(None)
-        .expect(&[State::Quiet], Exit::Pass);
+        .expect(&[State::Closed], Exit::Pass);
     story.on("a").fail(1, &stale, "partition");
     story.expect(&[State::Regressed], Exit::Violation);
 }

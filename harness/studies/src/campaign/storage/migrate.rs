@@ -1,21 +1,60 @@
-//! The bugs of the nightly runs that earlier releases stored, which have only signatures or lack some events.
+//! Adds the events that a nightly run of an earlier release lacks.
+//!
+//! This is the part of [`splitbrain_reports::migrate`] that needs the types of this crate.
+
+use std::collections::BTreeSet;
 
 use splitbrain_reports::assertions::SATISFIED;
 use splitbrain_reports::assessment::{Finding, FindingKind};
+use splitbrain_reports::migrate::former_defaults;
 use splitbrain_reports::results::RunVerdict;
 
-use super::bug::{Bug, State};
-use super::ledger::Context;
-use super::reproducer::Reproducer;
+use super::event::{CleanRuns, Event, Found};
+use super::record::Record;
+use super::results::Night;
 use crate::bugs::{Checks, Faults, Occurrence, Symptom};
 use crate::campaign::planning::plan::Unit;
-use crate::campaign::storage::event::{CleanRuns, Found};
-use crate::campaign::storage::record::Record;
 use crate::campaign::tracking::signature::Signature;
-use crate::campaign::tracking::signature_history::QUIET_NIGHTS_MIN;
+use crate::campaign::tracking::{Bug, Reproducer};
 
-/// The bugs of a unit, if it has any. All its faults are suspects.
-pub(super) fn found(unit: &Unit, record: &Record) -> Option<Found> {
+/// The events of a nightly run as the current release would have stored them.
+pub(crate) fn events(night: &Night, stored: &[Event]) -> Vec<Event> {
+    let recorded: BTreeSet<&String> = Event::found(stored).filter_map(|it| it.unit.as_ref()).collect();
+    let others = night
+        .clean_records()
+        .filter(|(unit, _)| !recorded.contains(&unit.id));
+    let mut events = stored.to_vec();
+    events.extend(others.filter_map(|(unit, record)| found(unit, record).map(Event::Found)));
+    if stored.contains(&Event::IdentityBySymptom) {
+        return events;
+    }
+    for event in &mut events {
+        if let Event::Found(found) = event {
+            let ids = Vec::from_iter(found.occurrences.iter().map(|it| former_id(found, it, stored)));
+            for (occurrence, id) in found.occurrences.iter_mut().zip(ids) {
+                occurrence.reported_id = Some(id);
+            }
+        }
+    }
+    // Only the nightly run in which a bug spread or regressed ignored its known issue.
+    events.push(Event::KnownIssuesRenewed);
+    if Event::builds(stored).any(|builds| !builds.is_empty()) {
+        events.extend(clean_runs(night).map(Event::Clean));
+    }
+    events
+}
+
+/// Up to release 4c60f84, the ID of a bug depended on its faults.
+fn former_id(found: &Found, occurrence: &Occurrence, events: &[Event]) -> String {
+    let shrunk = found
+        .investigation(occurrence, events)
+        .and_then(|it| it.shrunk.as_ref());
+    let faults = shrunk.map_or(&occurrence.suspects, |(faults, _)| faults);
+    Bug::id_for(&found.system, &occurrence.symptom, faults)
+}
+
+/// The bugs of a unit that has only signatures. All its faults are suspects.
+fn found(unit: &Unit, record: &Record) -> Option<Found> {
     let occurrence =
         |signature| Occurrence::new(symptom(signature), &record.reason, faults(unit), faults(unit));
     let confirmed = record.failures().filter(|it| !it.is_unconfirmed());
@@ -24,11 +63,11 @@ pub(super) fn found(unit: &Unit, record: &Record) -> Option<Found> {
         return None;
     }
     let mut reproducer = Reproducer::of_unit(unit);
-    reproducer.has_current_defaults = false;
     if unit.is_search {
         // Those are options of `hunt`, so the bug cannot be replayed until it recurs.
         reproducer.arguments.clear();
     }
+    reproducer.defaults = former_defaults(&reproducer.arguments);
     Some(Found {
         system: unit.product().to_owned(),
         unit: Some(unit.id.clone()),
@@ -45,11 +84,9 @@ fn faults(unit: &Unit) -> Faults {
 }
 
 /// The passes of release 4c60f84, which recorded builds, but not what its runs had checked.
-pub(super) fn clean_runs<'a>(context: &'a Context<'_>) -> impl Iterator<Item = CleanRuns> + 'a {
-    let is_needed = context.is_of_earlier_release && !context.builds.is_empty();
-    let records = context.night.clean_records();
-    let passed =
-        records.filter(move |(unit, it)| is_needed && !unit.is_search && it.verdict == RunVerdict::Pass);
+fn clean_runs(night: &Night) -> impl Iterator<Item = CleanRuns> {
+    let records = night.clean_records();
+    let passed = records.filter(|(unit, it)| !unit.is_search && it.verdict == RunVerdict::Pass);
     passed.map(|(unit, record)| {
         let claims = record
             .claims
@@ -81,18 +118,4 @@ fn symptom(signature: &Signature) -> Symptom {
     let mut finding = Finding::new(kind, read_mode, model, "");
     finding.anomaly = Some(signature.anomaly.clone());
     Symptom::of_finding(&finding)
-}
-
-/// Applies the released rule for quiet signatures to the bugs that cannot be replayed: all after a nightly run of an
-/// earlier release, and those without a reproducer after any nightly run.
-pub(super) fn age(bugs: &mut [Bug], has_passed: impl Fn(&String) -> bool, is_earlier_release: bool) {
-    let absent = bugs
-        .iter_mut()
-        .filter(|bug| bug.state == State::Open && !bug.tonight.is_present());
-    for bug in absent.filter(|bug| is_earlier_release || bug.reproducers.is_empty()) {
-        bug.quiet_nights += u64::from(bug.tests.iter().any(&has_passed));
-        if bug.quiet_nights >= QUIET_NIGHTS_MIN {
-            bug.state = State::Quiet;
-        }
-    }
 }

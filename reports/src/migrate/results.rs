@@ -1,10 +1,15 @@
-//! Recovers the fields that releases up to ee5fc29 stored only in sentences. The wording here is theirs, and never changes.
+//! `results.json`. Releases up to ee5fc29 stored some fields only in sentences.
 
-use crate::results::{FaultRecord, RunResults};
+use crate::results::{FaultRecord, RunResults, RunVerdict, SystemError};
 
-pub(crate) fn upgrade(mut results: RunResults) -> RunResults {
+pub(crate) fn results(mut results: RunResults) -> RunResults {
+    results.command = super::command(&results.command);
     if results.revision < 1 {
         results = decode_sentences(results);
+        results.faults_scheduled = results.faults_scheduled.max(results.faults.len());
+        if results.verdict == RunVerdict::HarnessError && !results.ended.is_empty() {
+            results.system_error.get_or_insert(SystemError::Crash);
+        }
     }
     if results.revision < 2 {
         results.assessment = super::assessment::derive(&results);
@@ -19,11 +24,13 @@ fn decode_sentences(mut results: RunResults) -> RunResults {
     results.stalled_on_busy_host = unmet.any(|it| it.detail.contains("the host may be overloaded"));
     let is_hint = |note: &&String| note.starts_with("image ") || note.starts_with("hint: ");
     results.hints = results.notes.iter().filter(is_hint).cloned().collect();
-    results.faults = results.faults.into_iter().map(upgrade_fault).collect();
+    results.faults = results.faults.into_iter().map(fault).collect();
     results
 }
 
-pub(super) fn upgrade_fault(fault: FaultRecord) -> FaultRecord {
+/// Derives the effects of a fault from its evidence, which is all that `nemesis.jsonl` has.
+#[must_use]
+pub fn fault(fault: FaultRecord) -> FaultRecord {
     let sentences = || fault.evidence.iter().map(String::as_str);
     let node = |sentence: &str| sentence.split(' ').next().unwrap_or_default().to_owned();
     let rejection = sentences().find_map(|it| it.strip_prefix("the system rejected it"));

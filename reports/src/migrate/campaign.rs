@@ -1,0 +1,90 @@
+//! The events of a nightly run, and the bugs in its `setup.json`.
+
+use serde_json::Value;
+
+use super::{argument, elements, set_default};
+
+/// Converts an event. Returns `None` for one that is no longer used.
+#[must_use]
+pub fn event(mut json: Value) -> Option<Value> {
+    json.pointer_mut("/found/reproducer")
+        .into_iter()
+        .for_each(reproducer);
+    if let Some(investigation) = json.get_mut("investigated") {
+        elements(investigation, "reproducers").for_each(reproducer);
+    }
+    json.get("unmasked").is_none().then_some(json)
+}
+
+/// Converts `setup.json`.
+pub fn setup(json: &mut Value) {
+    for bug in json
+        .get_mut("ledger")
+        .into_iter()
+        .flat_map(|it| elements(it, "bugs"))
+    {
+        elements(bug, "reproducers").for_each(reproducer);
+        if bug["state"] == "quiet" {
+            bug["state"] = "closed".into();
+        }
+    }
+}
+
+fn reproducer(json: &mut Value) {
+    let mut arguments = Vec::new();
+    for word in elements(json, "arguments") {
+        if let Value::String(word) = word {
+            *word = argument(word);
+            arguments.push(word.clone());
+        }
+    }
+    let has_current_defaults = json["has-current-defaults"] == true;
+    let defaults = if has_current_defaults {
+        Vec::new()
+    } else {
+        former_defaults(&arguments)
+    };
+    set_default(json, "defaults", defaults.into());
+}
+
+/// The options that `run` implied for these arguments, up to release 4c60f84.
+#[must_use]
+pub fn former_defaults(arguments: &[String]) -> Vec<String> {
+    let has = |prefix: &str| arguments.iter().any(|word| word.starts_with(prefix));
+    let is_register = arguments.iter().any(|word| word == "--workload=register");
+    let keys = (is_register && !has("--key-distribution=")).then_some("--key-distribution=hot-and-cold");
+    let timing = (has("--nemesis=") && !has("--timing=")).then_some("--timing=scheduled");
+    keys.into_iter().chain(timing).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn bugs_get_current_states_and_options() {
+        let arguments = ["--workload=register", "--nemesis=kill", "--claim=legal"];
+        let reproducers = json!([
+            {"arguments": arguments},
+            {"arguments": arguments, "has-current-defaults": true},
+            {"arguments": arguments, "defaults": []},
+        ]);
+        let mut stored = json!({"ledger": {"bugs": [{"state": "quiet", "reproducers": reproducers}]}});
+        setup(&mut stored);
+        let bug = &stored["ledger"]["bugs"][0];
+        assert_eq!(bug["state"], "closed");
+        assert_eq!(bug["reproducers"][0]["arguments"][2], "--consistency=legal");
+        assert_eq!(
+            json!([0, 1, 2].map(|at| &bug["reproducers"][at]["defaults"])),
+            json!([["--key-distribution=hot-and-cold", "--timing=scheduled"], [], []])
+        );
+    }
+
+    #[test]
+    fn only_an_unused_event_is_dropped() {
+        assert_eq!(event(json!({"unmasked": "text"})), None);
+        assert_eq!(event(json!("tracking")), Some(json!("tracking")));
+    }
+}
