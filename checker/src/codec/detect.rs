@@ -1,30 +1,26 @@
 //! Detecting the format of a file from its beginning.
 
-use std::io::Read;
-
-use super::{Format, is_blank, knossos};
+use super::{Format, knossos};
 use crate::history::Problem;
 
 /// The number of bytes that are examined.
-const HEAD_BYTES: usize = 4096;
+pub(super) const HEAD_BYTES: usize = 4096;
 
-/// Detects the format from the beginning of the input, which is left in `head`.
-pub(super) fn detect(input: &mut impl Read, head: &mut Vec<u8>) -> Result<Format, (u64, Problem)> {
-    let read = input.take(HEAD_BYTES as u64).read_to_end(head);
-    read.map_err(|error| (0, error.into()))?;
+/// Detects the format from the first [`HEAD_BYTES`] of the input.
+pub(super) fn detect(head: &[u8]) -> Result<Format, Problem> {
     let text = String::from_utf8_lossy(head);
-    if text.trim_matches(is_blank).is_empty() && head.len() < HEAD_BYTES {
-        return Err((1, Problem::Empty));
+    if text.trim().is_empty() && head.len() < HEAD_BYTES {
+        return Err(Problem::Empty);
     }
     if ["\"ClientId\"", "\"Input\"", "\"Call\""]
         .iter()
         .all(|field| text.contains(field))
     {
-        return Err((1, Problem::PorcupineOperations));
+        return Err(Problem::PorcupineOperations);
     }
     format_of(&text).ok_or_else(|| match is_table(&text) {
-        true => (1, Problem::Table),
-        false => (1, Problem::UnknownFormat),
+        true => Problem::Table,
+        false => Problem::UnknownFormat,
     })
 }
 
@@ -38,7 +34,7 @@ fn is_table(head: &str) -> bool {
 
 /// The format that this beginning matches, if any.
 fn format_of(head: &str) -> Option<Format> {
-    let start = head.trim_start_matches(|c: char| is_blank(c) || c == ',');
+    let start = head.trim_start_matches(|c: char| c.is_whitespace() || c == ',');
     let inner = start.strip_prefix(['[', '(']).map_or(start, str::trim_start);
     if ["r(", "w(", "R(", "W("]
         .iter()

@@ -2,11 +2,11 @@
 
 use std::io::Read;
 
+use super::Collector;
 use super::edn::{Reader, SyntaxError};
 use super::fields::Fields;
 use super::plain::{Notation, Plain};
 use super::source::Source;
-use super::{Collector, is_blank};
 use crate::call::Datum;
 use crate::history::Problem;
 
@@ -21,7 +21,7 @@ pub(super) fn read_edn(
 ) -> Result<(), (u64, Problem)> {
     let close = enter(source)?;
     loop {
-        source.skip(|c| is_blank(c) || c == ',')?;
+        source.skip(|c| c.is_whitespace() || c == ',')?;
         if let Some((fields, end)) = Plain::new(source.rest(), Notation::Edn, &mut collector.names).op() {
             source.consume(end);
             collector.take(fields, source.line())?;
@@ -58,7 +58,7 @@ pub(super) fn read_edn(
 /// Enters the enclosing vector or list, if there is one, and returns its closing bracket.
 fn enter(source: &mut Source<impl Read>) -> Result<Option<char>, (u64, Problem)> {
     loop {
-        source.skip(|c| is_blank(c) || c == ',')?;
+        source.skip(|c| c.is_whitespace() || c == ',')?;
         let mut reader = Reader::new(source.rest());
         match reader.enter() {
             // A comment that reaches the end of the window may continue.
@@ -109,7 +109,7 @@ fn next(source: &Source<impl Read>, close: Option<char>) -> Next {
 /// Checks that only white space and comments remain.
 fn nothing_more(source: &mut Source<impl Read>) -> Result<(), (u64, Problem)> {
     loop {
-        source.skip(|c| is_blank(c) || c == ',')?;
+        source.skip(|c| c.is_whitespace() || c == ',')?;
         match next(source, None) {
             Next::End(_) => return Ok(()),
             Next::Unfinished if !source.is_ended() => source.fill()?,

@@ -8,10 +8,10 @@ use serde::de::{
     self, Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor,
 };
 
+use super::Collector;
 use super::fields::Fields;
 use super::plain::{Notation, Plain};
 use super::source::Source;
-use super::{Collector, is_blank};
 use crate::call::Datum;
 use crate::history::Problem;
 
@@ -22,12 +22,12 @@ const INTEGERS_END: f64 = 9_223_372_036_854_775_808.0;
 
 /// Reads an array of objects, or a sequence of them without an array.
 pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) -> Result<(), (u64, Problem)> {
-    source.skip(is_blank)?;
+    source.skip(char::is_whitespace)?;
     let in_array = source.rest().starts_with('[');
     source.consume(usize::from(in_array));
     let mut is_first = true;
     loop {
-        source.skip(is_blank)?;
+        source.skip(char::is_whitespace)?;
         if in_array && source.rest().starts_with(']') {
             source.consume(1);
             break;
@@ -44,7 +44,7 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
                 return Err(source.syntax(0, "a comma is missing between two ops"));
             }
             source.consume(1);
-            source.skip(is_blank)?;
+            source.skip(char::is_whitespace)?;
         }
         is_first = false;
         if let Some((fields, end)) = Plain::new(source.rest(), Notation::Json, &mut collector.names).op() {
@@ -64,7 +64,7 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
             None => return collector.unfinished(source.line(), source.rest()),
         }
     }
-    source.skip(is_blank)?;
+    source.skip(char::is_whitespace)?;
     match (source.rest().is_empty(), collector.lines.is_empty()) {
         (false, _) => Err(source.syntax(0, "unexpected data after the end of the array of ops")),
         (true, true) => Err((1, Problem::Empty)),

@@ -14,11 +14,11 @@
 
 use std::io::Read;
 
+use super::Collector;
 use super::edn::Reader;
 use super::fields::Fields;
 use super::plain::{Notation, Plain};
 use super::source::Source;
-use super::{Collector, is_blank};
 use crate::call::{Call, CallEvent, Datum, short};
 use crate::history::{Outcome, Problem};
 
@@ -32,7 +32,6 @@ const KINDS: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 const LEVELS: [&str; 4] = ["INFO", "WARN", "ERROR", "DEBUG"];
 
 pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) -> Result<(), (u64, Problem)> {
-    source.skip(|c| c == '\u{feff}')?;
     loop {
         let (rest, number) = (source.rest(), source.line());
         // A line may end with a carriage return alone.
@@ -63,7 +62,7 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
 /// complete if no value in the history has it as a proper prefix. Omitting an indeterminate completion loses nothing.
 fn last_line(source: &Source<impl Read>, collector: &mut Collector) -> Result<(), (u64, Problem)> {
     let line = source.rest();
-    if line.chars().all(is_blank) {
+    if line.trim().is_empty() {
         return Ok(());
     }
     let event = event_text(line).and_then(|(text, _)| parse(text, collector).ok()?);

@@ -15,7 +15,6 @@
 mod complete;
 mod detect;
 mod edn;
-mod encoding;
 mod events;
 mod export;
 mod fields;
@@ -33,9 +32,11 @@ mod transactions;
 
 use std::fmt;
 use std::fs::File;
-use std::io::{BufReader, Cursor, Read};
+use std::io::{self, BufReader, Cursor, Read};
 use std::path::Path;
 use std::str::FromStr;
+
+use encoding_rs_io::DecodeReaderBytesBuilder;
 
 pub use edn::edn_value;
 pub use export::to_calls;
@@ -55,13 +56,14 @@ use crate::history::{
     History, Outcome, Parsed, Problem, ReadError, Version, VersionScope, Warning, read_native_in_scope,
 };
 
-use encoding::Text;
 use fields::Fields;
 use plain::Names;
 use source::Source;
 
 /// The size limit of files in other tools' formats: 2 GiB.
 const MAX_BYTES: u64 = 2 << 30;
+/// A file is not text if it has a NUL among this many first bytes. Later ones can be left by a crash of the recorder.
+const TEXT_PREFIX_BYTES: usize = 64;
 
 /// A history format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -321,14 +323,26 @@ fn read_any(
     if is_binary {
         return sessions::read(input, Format::Dbcop).map_err(failed);
     }
-    let mut input = Text::of(input).map_err(|problem| match problem {
-        Problem::Io(_) => failed((0, problem)),
-        _ => failed((1, problem)),
-    })?;
+    let mut input = DecodeReaderBytesBuilder::new()
+        .utf8_passthru(true)
+        .strip_bom(true)
+        .build(input);
     let mut head = Vec::new();
+    let read = (&mut input)
+        .take(detect::HEAD_BYTES as u64)
+        .read_to_end(&mut head);
+    read.map_err(|error| failed((0, error.into())))?;
+    if head.iter().take(TEXT_PREFIX_BYTES).any(|byte| *byte == 0) {
+        let why = "it is compressed, binary, or text in an unsupported encoding; decompress it, save it as UTF-8, or for \
+                   a test.jepsen use the history.edn in the same directory";
+        return Err(failed((
+            0,
+            io::Error::new(io::ErrorKind::InvalidData, why).into(),
+        )));
+    }
     let format = match format {
         Some(format) => format,
-        None => detect::detect(&mut input, &mut head).map_err(failed)?,
+        None => detect::detect(&head).map_err(|problem| failed((1, problem)))?,
     };
     let mut input = Cursor::new(head).chain(input);
     if format.has_only_sessions() {
@@ -524,9 +538,4 @@ fn count_events(text: &str) -> usize {
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split([' ', '\t', '\r', '\n', ',', ':', '"', '{', '}'])
         .filter(|word| !word.is_empty())
-}
-
-/// Whether a character is white space or a byte order mark.
-fn is_blank(c: char) -> bool {
-    c.is_whitespace() || c == '\u{feff}'
 }

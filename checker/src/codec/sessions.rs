@@ -49,9 +49,7 @@ pub(super) fn read(input: &mut dyn Read, format: Format) -> Result<Imported, Fai
         let txns = dbcop_binary(&bytes).ok_or_else(|| (0, Problem::Shape(why.to_owned())))?;
         return imported(format, calls(from_initial(txns)));
     }
-    let text = std::str::from_utf8(&bytes)
-        .map_err(|_| (0, Problem::NotText))?
-        .trim_start_matches('\u{feff}');
+    let text = std::str::from_utf8(&bytes).map_err(|_| (0, Problem::NotText))?;
     let calls = match format {
         Format::Plume => plume(text)?,
         _ if is_json(text) => calls(from_initial(dbcop_json(text)?)),

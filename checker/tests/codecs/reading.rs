@@ -176,6 +176,45 @@ fn bad_input_is_refused_by_line() {
 }
 
 #[test]
+fn a_byte_order_mark_selects_the_encoding() {
+    // Surrogate pairs cross the boundaries of the decoder's buffer.
+    let value = "😀x".repeat(20_000);
+    for text in [
+        format!("{{:process 0 :type :invoke :f :write :value \"{value}\"}}\r\n"),
+        format!(r#"[{{"process": 0, "type": "invoke", "f": "write", "value": "{value}"}}]"#),
+        "0\t:invoke\t:write\t3\n".to_owned(),
+        "w(1,1,0,0)\n".to_owned(),
+        r#"{"splitbrain":"history","version":1,"model":"register","nodes":[],"read_modes":[]}"#.to_owned(),
+    ] {
+        let parse = |bytes: &[u8]| format!("{:?}", read_from(bytes, None, "h").unwrap());
+        let (expected, marked) = (parse(text.as_bytes()), format!("\u{feff}{text}"));
+        assert_eq!(parse(marked.as_bytes()), expected);
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            assert_eq!(
+                parse(&Vec::from_iter(marked.encode_utf16().flat_map(order))),
+                expected
+            );
+        }
+    }
+}
+
+#[test]
+fn binary_files_and_other_encodings_are_rejected() {
+    // xz, Jepsen's binary format, UTF-32, and UTF-16 without a byte order mark.
+    for bytes in [
+        &b"\xfd7zXZ\0"[..],
+        b"JEPSEN\0\0",
+        b"\xff\xfe\0\0{\0\0\0",
+        b"{\0}\0",
+    ] {
+        for format in [None, Some(Format::KnossosLog)] {
+            let error = read_from(bytes, format, "h").unwrap_err().to_string();
+            assert!(error.contains("decompress it, save it as UTF-8"), "{error}");
+        }
+    }
+}
+
+#[test]
 fn a_file_that_is_cut_off_is_used_as_far_as_it_goes() {
     let json = exported(&calls(JEPSEN, Format::JepsenEdn), Format::ElleJson);
     let log = "INFO  jepsen.util - 0\t:invoke\t:write\t3\nINFO  jepsen.util - 0\t:ok\t:wri";

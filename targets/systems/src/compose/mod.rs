@@ -115,10 +115,7 @@ impl Project {
         }
         let text = input_file::read(path, CONFIG_MIB_MAX);
         let text = text.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        if text.contains('\0') {
-            return Err(format!("{} is not UTF-8 text; save it as UTF-8", path.display()));
-        }
-        Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
+        Ok(text.replace("\r\n", "\n"))
     }
 
     fn env_file(&mut self, path: &Path, outer: &Environment) -> Result<Environment, String> {
