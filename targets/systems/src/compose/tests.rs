@@ -104,6 +104,20 @@ fn brackets_and_quotes_may_have_any_indentation() {
 }
 
 #[test]
+fn scalars_have_the_types_that_compose_gives_them() {
+    let text = "é: [0440, 0x1f, 1_000, 0.5, no, True, ~, '1', !!str 1, &hash 123e4567, *hash]\n---\n";
+    let expected = json!({"é": [288, 31, 1000, 0.5, "no", true, null, "1", "1", "123e4567", "123e4567"]});
+    assert_eq!(yaml::parse(text, false), Ok(expected));
+}
+
+#[test]
+fn many_services_may_share_an_anchor() {
+    let services: String = (0..200).map(|n| format!("s{n}: {{ <<: *base }}\n")).collect();
+    let document = yaml::parse(&format!("x: &base {{ image: i }}\n{services}"), false);
+    assert_eq!(document.unwrap()["s199"]["image"], "i");
+}
+
+#[test]
 fn extended_and_included_files_keep_their_own_directories() {
     let main = "include: [sub/more.yaml]\nservices: { a: { extends: { file: sub/base.yaml, service: base }, command: [own], environment: { B: own } } }";
     let base = "services: { base: { image: i, command: [x, y], environment: [A=base, B=base], volumes: ['./v:/v'] } }";
