@@ -486,7 +486,7 @@ fn sha256(path: &Path) -> Result<String> {
                 read => hash.update(&buffer[..read]),
             }
         }
-        Ok(output::hex(&hash.finalize()))
+        Ok(hex::encode(hash.finalize()))
     };
     hash().map_err(|error| Failure::Input(format!("cannot read {}: {error}", path.display())))
 }

@@ -11,7 +11,6 @@ use sha2::{Digest as _, Sha256};
 use splitbrain_systems::Task;
 
 use crate::fetch::sha256;
-use crate::output::hex;
 
 pub(super) const THIS_PROGRAM: &str = "/proc/self/exe";
 /// The directories whose files describe the machine or the run.
@@ -49,7 +48,7 @@ impl Code {
     /// The digest, unless no code was found.
     pub(super) fn digest(self) -> Option<String> {
         let parts = Vec::from_iter(self.parts);
-        (!parts.is_empty()).then(|| hex(&Sha256::digest(parts.join("\n"))))
+        (!parts.is_empty()).then(|| hex::encode(Sha256::digest(parts.join("\n"))))
     }
 
     pub(super) fn add_name(&mut self, name: &str) {
@@ -235,5 +234,5 @@ fn this_program() -> io::Result<String> {
         let length = u32::from_ne_bytes(start.get(at.checked_sub(4)?..at)?.try_into().ok()?);
         start[at + 8..].get(..length as usize)
     });
-    id.map_or_else(|| sha256(Path::new(THIS_PROGRAM)), |id| Ok(hex(id)))
+    id.map_or_else(|| sha256(Path::new(THIS_PROGRAM)), |id| Ok(hex::encode(id)))
 }

@@ -10,7 +10,6 @@ use std::path::Path;
 use aws_lc_rs::digest::{Context, SHA256};
 
 use crate::failure::{Failure, Result};
-use crate::output::hex;
 
 /// The environment variable that allows unpinned third-party packages when it is `1`.
 pub const ALLOW_UNPINNED: &str = "SPLITBRAIN_ALLOW_UNPINNED";
@@ -76,7 +75,7 @@ pub(crate) fn sha256(file: &Path) -> io::Result<String> {
         hasher.update(reader.buffer());
         reader.consume(length);
     }
-    Ok(hex(hasher.finish().as_ref()))
+    Ok(hex::encode(hasher.finish()))
 }
 
 #[cfg(test)]

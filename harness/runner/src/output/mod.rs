@@ -128,12 +128,6 @@ fn width_of(stream: &(impl AsFd + IsTerminal)) -> usize {
     }
 }
 
-/// Bytes as lowercase hexadecimal digits.
-#[must_use]
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -284,7 +284,7 @@ pub fn restore(test: &mut Test, run: &RunFolder, parent: &Path) -> Result<()> {
         text: Some(origin),
     });
     let digest = Sha256::digest(serde_json::to_vec(&usable).expect("they were read from JSON"));
-    let name = String::from_iter(digest[..6].iter().map(|byte| format!("{byte:02x}")));
+    let name = hex::encode(&digest[..6]);
     let directory = parent.join(format!("system-files-{name}"));
     spec.folder =
         write_all(&usable, &directory).map_err(|error| Failure::not_writable(&directory, &error))?;

@@ -15,14 +15,6 @@ pub(super) struct Credentials {
     pub(super) region: String,
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes
-        .iter()
-        .flat_map(|byte| [byte >> 4, byte & 15])
-        .filter_map(|digit| char::from_digit(digit.into(), 16))
-        .collect()
-}
-
 fn hmac(key: &[u8], text: &str) -> Vec<u8> {
     let mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length");
     mac.chain_update(text).finalize().into_bytes().to_vec()
@@ -32,7 +24,7 @@ impl Credentials {
     /// Adds the headers that authenticate a request. Its query must be sorted and encoded, and its header names in lowercase.
     pub(super) fn sign(&self, request: &mut Request, host: &str, now: DateTime<Utc>) {
         let time = now.format("%Y%m%dT%H%M%SZ").to_string();
-        let payload = hex(&Sha256::digest(&request.body));
+        let payload = hex::encode(Sha256::digest(&request.body));
         let added = [
             ("host", host),
             ("x-amz-content-sha256", &payload),
@@ -64,12 +56,12 @@ impl Credentials {
         let scope = scope.join("/");
         let text = format!(
             "AWS4-HMAC-SHA256\n{time}\n{scope}\n{}",
-            hex(&Sha256::digest(canonical))
+            hex::encode(Sha256::digest(canonical))
         );
         let authorization = format!(
             "AWS4-HMAC-SHA256 Credential={}/{scope},SignedHeaders={names},Signature={}",
             self.access_key,
-            hex(&hmac(&key, &text))
+            hex::encode(hmac(&key, &text))
         );
         request.headers.push(("authorization".to_owned(), authorization));
     }

@@ -27,7 +27,6 @@ pub(crate) use layers::Owner;
 
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::output::hex;
 use source::Source;
 
 /// The environment variable that lists archives and layouts in which names are looked up first.
@@ -188,7 +187,7 @@ fn from_path(path: &Path, tag: Option<&str>) -> Result<Option<Image>> {
 }
 
 fn known_path(key: &str) -> PathBuf {
-    cache().join("known").join(hex(&Sha256::digest(key)))
+    cache().join("known").join(hex::encode(Sha256::digest(key)))
 }
 
 /// The image that was imported under this key, if it is still cached.
@@ -244,7 +243,10 @@ impl Workspace {
         let Some(manifest) = source.manifest(tag).map_err(invalid)? else {
             return remember(NO_IMAGE).map(|()| None);
         };
-        let (id, part) = (hex(&Sha256::digest(&manifest.config)), self.dir.join("image"));
+        let (id, part) = (
+            hex::encode(Sha256::digest(&manifest.config)),
+            self.dir.join("image"),
+        );
         if !cache().join(&id).join(CONFIG).exists() {
             output::note(&format!(
                 "unpacking the image {}",

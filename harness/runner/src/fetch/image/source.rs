@@ -9,7 +9,6 @@ use flate2::read::MultiGzDecoder;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::hex;
 use super::layers::Limited;
 
 pub(super) const GZIP: [u8; 2] = [0x1f, 0x8b];
@@ -49,7 +48,7 @@ impl<'a> Hashed<'a> {
     /// Reads the rest, and compares the hash with `digest`.
     pub(super) fn verify(mut self, what: &str, digest: &str) -> io::Result<()> {
         io::copy(&mut self, &mut io::sink())?;
-        let found = format!("sha256:{}", hex(&self.1.finalize()));
+        let found = format!("sha256:{}", hex::encode(self.1.finalize()));
         match found == digest {
             true => Ok(()),
             false => Err(invalid(format!(

@@ -18,7 +18,6 @@ use crate::campaign::planning::planned_file::PlannedFile;
 use crate::catalog;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::output::hex;
 use crate::rerun::quoted;
 use crate::units::{Span, Timing};
 
@@ -105,7 +104,7 @@ impl Unit {
             hash.update(migrate::hashed_argument(&argument));
             hash.update([0]);
         }
-        let mut id = hex(&hash.finalize());
+        let mut id = hex::encode(hash.finalize());
         id.truncate(ID_DIGITS);
         id
     }
@@ -334,7 +333,7 @@ impl Plan {
 
 /// The SHA-256 in hexadecimal digits.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
-    hex(&Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }
 
 fn line(value: &impl Serialize) -> String {
