@@ -1,5 +1,5 @@
-//! What has reached the disk. Records are handed out in numbered batches, and the host tells when a batch is
-//! persisted; until then nothing that vouches for its content may leave.
+//! Tracks what is on stable storage. Records go to the host in numbered batches, and the host reports when
+//! each is persisted. A message that depends on a batch must not be sent before then.
 
 use std::collections::VecDeque;
 
@@ -7,18 +7,18 @@ use crate::message::Index;
 
 #[derive(Debug, Default)]
 pub(crate) struct Durable {
-    /// The last index of the log that is known to be on disk.
+    /// The last log index that is known to be durable.
     index: Index,
-    /// The batches on their way: position, and the last index of the log after it.
+    /// The batches being written: each one's position, and the last log index as of that batch.
     on_their_way: VecDeque<(u64, Index)>,
-    /// A vote is among the records not yet handed out.
+    /// Whether a vote is among the records that have not yet been submitted to the host.
     vote_recorded: bool,
-    /// The batch that carries the latest vote, until it is persisted.
+    /// The batch that contains the latest vote, until it is persisted.
     vote_on_its_way: Option<u64>,
 }
 
 impl Durable {
-    /// Everything read back from disk is on it.
+    /// Marks the recovered log as durable.
     pub(crate) fn restored(&mut self, last: Index) {
         self.index = last;
     }
@@ -27,7 +27,7 @@ impl Durable {
         self.index
     }
 
-    /// Whether the node may vouch for its term, its vote and its log up to `index`.
+    /// Whether the term, the vote and the log up to `index` are durable.
     pub(crate) fn covers(&self, index: Index) -> bool {
         index <= self.index && !self.vote_recorded && self.vote_on_its_way.is_none()
     }
@@ -36,7 +36,7 @@ impl Durable {
         self.vote_recorded = true;
     }
 
-    /// A batch was handed out, after which the log ends at `last`.
+    /// Records that a batch was submitted to the host while the log ended at `last`.
     pub(crate) fn handed_out(&mut self, position: u64, last: Index) {
         self.on_their_way.push_back((position, last));
         if std::mem::take(&mut self.vote_recorded) {
@@ -44,7 +44,7 @@ impl Durable {
         }
     }
 
-    /// All batches up to `position` are on disk.
+    /// Records that all batches up to `position` are durable.
     pub(crate) fn persisted(&mut self, position: u64) {
         while let Some((_, last)) = self.on_their_way.pop_front_if(|(batch, _)| *batch <= position) {
             self.index = self.index.max(last);
@@ -54,7 +54,7 @@ impl Durable {
         }
     }
 
-    /// The log was cut: earlier batches no longer vouch for what they held from there on.
+    /// Records a log truncation. Earlier batches no longer make the indexes from `from` on durable.
     pub(crate) fn truncated(&mut self, from: Index) {
         let last = from.previous();
         self.index = self.index.min(last);
@@ -63,7 +63,7 @@ impl Durable {
         }
     }
 
-    /// The planted bug: the log counts as durable although nobody has said so.
+    /// For a mutant: treats the log as durable before the host has synced it.
     pub(crate) fn pretend(&mut self, last: Index) {
         self.index = last;
     }

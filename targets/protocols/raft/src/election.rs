@@ -1,4 +1,4 @@
-//! Elections: pre-vote, votes, and the campaign (§5.2, §5.4.1; thesis §4.2.3, §9.6).
+//! Leader election with pre-vote (§5.2, §5.4.1; thesis §4.2.3, §9.6).
 
 use std::collections::BTreeSet;
 
@@ -10,13 +10,14 @@ use crate::role::{Candidacy, RoleState};
 use crate::{Mutant, Raft};
 
 impl Raft {
-    /// The election timeout passed without a word from a leader: ask whether a campaign could succeed.
+    /// Starts a pre-vote after the election timeout elapsed without a message from a leader.
     pub(crate) fn election_timeout_passed(&mut self) {
         self.reset_election_timer();
-        // Thesis §4.2.2: a node that is to leave may be the only one with a log that can win, until the membership
-        // without it is committed. Its own vote does not count then.
+        // Thesis §4.2.2: until the configuration that removes a node is committed, that node may be the only
+        // one whose log can win. It still campaigns, but its own vote does not count.
         if !self.memberships.is_voter_from(self.commit_index, self.id) {
-            // It may have been left behind by a leader that still is one: its clients are better told than kept waiting.
+            // The leader may have stopped replicating to this node. Forget the leader, so that client
+            // requests are rejected instead of timing out.
             self.become_follower(self.term, None);
             return;
         }
@@ -36,8 +37,8 @@ impl Raft {
         self.for_other_voters(|raft, to| raft.send(to, Message::PreVote { term, last }));
     }
 
-    /// Starts a new term and asks for votes in it. The requests leave once the candidate's own vote is on disk:
-    /// else it could vote for another in the same term after a restart.
+    /// Starts an election in a new term. `RequestVote` is sent only once the candidate's own vote is durable.
+    /// Otherwise it could vote for another candidate in the same term after a restart.
     pub(crate) fn campaign(&mut self, transfer: bool) {
         self.term = Term(self.term.0 + 1);
         self.voted_for = Some(self.id);
@@ -78,7 +79,7 @@ impl Raft {
         }
     }
 
-    /// Handles a request in this node's own term.
+    /// Handles a `RequestVote` in the current term.
     pub(crate) fn on_request_vote(&mut self, from: NodeId, last: LogPosition) {
         let free = self.voted_for.is_none_or(|candidate| candidate == from);
         let granted = free && self.is_up_to_date(last);
@@ -93,7 +94,8 @@ impl Raft {
             self.record_vote();
             self.reset_election_timer();
         }
-        // §5.2: the vote is on disk before it is answered. A repeated request is answered again, no sooner.
+        // §5.2: the vote is durable before the response is sent. The response to a duplicate request waits
+        // too.
         self.send_after(from, reply);
     }
 
@@ -109,8 +111,8 @@ impl Raft {
         }
     }
 
-    /// Leads once a quorum has voted for this node, its own vote on disk among them: else it could lead the same
-    /// term again after a restart, where it is a quorum alone.
+    /// Becomes leader once a quorum has voted for this node and its own vote is durable. Without the latter,
+    /// a sole voter could lead the same term again after a restart.
     pub(crate) fn lead_if_elected(&mut self) {
         let campaigns = matches!(self.role, RoleState::Candidate(Candidacy { pre: false, .. }));
         if campaigns && self.has_won() && self.durable.covers(Index(0)) {
@@ -122,8 +124,9 @@ impl Raft {
         }
     }
 
-    /// Whether this node has reason to think that its leader is alive. While it does it deposes nobody: a node
-    /// that was removed or cut off cannot disrupt the cluster (thesis §4.2.3), and leases rest on it (§6.4.1).
+    /// Whether this node is the leader or has recently heard from one. If so, it ignores vote requests. This
+    /// keeps removed or partitioned nodes from disrupting the cluster (thesis §4.2.3), and leases depend on
+    /// it (thesis §6.4.1).
     pub(crate) fn hears_a_leader(&self) -> bool {
         let recent = |at| self.now.micros_since(at) < self.options.election_timeout_us;
         self.role.leader_state().is_some() || self.heard_from_leader_at.is_some_and(recent)
@@ -134,7 +137,7 @@ impl Raft {
         last >= self.last_position() || self.is(Mutant::VoteWithoutLogCheck)
     }
 
-    /// The end of the log, as elections compare it.
+    /// The last log position, as compared in elections.
     fn last_position(&self) -> LogPosition {
         let mut last = self.log.last();
         if self.has(BenchmarkMutant::CompactedLogHasNoTerm) && last == self.log.base() {

@@ -1,4 +1,4 @@
-//! The follower's side of replication (§5.3).
+//! The follower's side of log replication (§5.3).
 
 use splitbrain_consensus::NodeId;
 
@@ -8,7 +8,7 @@ use crate::role::RoleState;
 use crate::{Mutant, Raft};
 
 impl Raft {
-    /// Heard from the leader of this term: follow it.
+    /// Recognizes `leader` as the leader of this term and resets the election timer.
     pub(crate) fn follow(&mut self, leader: NodeId) {
         assert!(
             self.role.leader_state().is_none() || self.is_mutated(),
@@ -30,11 +30,11 @@ impl Raft {
         round: u64,
     ) {
         self.follow(from);
-        // Nothing new to say: this message only told the commit index.
+        // A message that only updates the commit index needs no response.
         let wants_answer = !entries.is_empty() || round > self.answered_round;
         self.answered_round = self.answered_round.max(round);
         let verified = Index(prev.index.0 + entries.len() as u64);
-        // What lies up to the base is committed, and so it is the leader's too (§5.4, leader completeness).
+        // Entries up to the base are committed, so the leader has them too (§5.4, Leader Completeness).
         let base = self.log.base().index;
         let agrees = prev.index < base || self.log.term_at(prev.index) == Some(prev.term);
         let outcome = if agrees {
@@ -64,8 +64,7 @@ impl Raft {
         }
     }
 
-    /// Sends an answer that vouches for this node's term and its log up to `vouched` no sooner than they are on
-    /// disk.
+    /// Sends a response once this node's term and its log up to `vouched` are durable.
     pub(crate) fn answer_leader(&mut self, leader: NodeId, vouched: Index, answer: Message) {
         if self.durable.covers(vouched) {
             self.send(leader, answer);
@@ -74,7 +73,7 @@ impl Raft {
         }
     }
 
-    /// Appends what is new. An entry that conflicts deletes this node's own and all after it (figure 2).
+    /// Appends new entries. A conflict deletes the existing entry and all that follow it (figure 2).
     fn take_entries(&mut self, entries: impl Iterator<Item = Entry>) {
         for entry in entries {
             if entry.index <= self.log.last_index() {
@@ -103,8 +102,8 @@ impl Raft {
         }
     }
 
-    /// A deposed leader is told of the later term, and steps down. Its round is not echoed: by the time the answer
-    /// arrives it may lead this very term, and would take the old number for one of its new rounds.
+    /// Sends the current term to a stale leader, which then steps down. The round is not echoed: by the time
+    /// the response arrives, that node may lead this term and would mistake the old round for a new one.
     pub(crate) fn reject_deposed_leader(&mut self, from: NodeId) {
         if self.has(BenchmarkMutant::OlderLeaderIgnored) {
             return;

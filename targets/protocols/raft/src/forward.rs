@@ -1,4 +1,4 @@
-//! Requests that followers pass on to their leader, which takes each at most once.
+//! Forwarding of client requests to the leader, which accepts each at most once.
 
 use splitbrain_consensus::{Refusal, RequestId};
 
@@ -6,7 +6,7 @@ use crate::Raft;
 use crate::message::{Message, Payload};
 
 impl Raft {
-    /// Puts a client's request into the log, or passes it on to the node that can.
+    /// Appends a client request to the log, or forwards it to the leader.
     pub(crate) fn submit(&mut self, id: RequestId, payload: Payload) {
         if let Some(leader) = self.role.leader_state() {
             if leader.transfer.is_some() {
@@ -28,8 +28,9 @@ impl Raft {
         }
     }
 
-    /// A follower passed on a request in this node's own term. Whatever cannot be taken is dropped without a
-    /// word: "it had no effect" would be a lie if another copy of the request had been taken.
+    /// Handles a request that was forwarded in the current term. A request that cannot be accepted is dropped
+    /// silently. A rejection would claim that it had no effect, but a duplicate may already have been
+    /// accepted.
     pub(crate) fn on_forward(&mut self, payload: Payload) {
         let (Payload::Command { id, .. } | Payload::Read { id, .. }) = payload else {
             return;

@@ -1,5 +1,5 @@
-//! The leader's side of replication (§5.3, §5.4.2): what each follower has, what to send it next, and what is
-//! thereby committed. Entries are pipelined to followers whose log is known to agree.
+//! The leader's side of log replication (§5.3, §5.4.2): it tracks each follower's progress, sends entries and
+//! advances the commit index. Entries are pipelined to followers whose logs are known to match.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,53 +12,53 @@ use crate::reads::LeaderRead;
 use crate::transfer::Transfer;
 use crate::{Mutant, Raft};
 
-/// What only a leader keeps.
+/// Volatile state on the leader.
 #[derive(Debug)]
 pub(crate) struct LeaderState {
-    /// The other members.
+    /// The replication progress of every other member.
     pub(crate) progress: BTreeMap<NodeId, Progress>,
-    /// The latest round of heartbeats, counted within the term.
+    /// The latest heartbeat round. Numbering restarts in each term.
     pub(crate) round: u64,
-    /// Whether a read waits for a new round.
+    /// Whether a read is waiting for a new round.
     pub(crate) round_wanted: bool,
-    /// When rounds began, ascending; the first is the latest that a quorum has answered.
+    /// The start time of each round, in order. The first is the latest round that a quorum has acknowledged.
     pub(crate) rounds: VecDeque<(u64, Time)>,
     pub(crate) next_heartbeat: Time,
-    /// Reads that wait for a round, or for the first commitment of this term; by round.
+    /// Reads that are waiting for a round or for the first commit of this term, in round order.
     pub(crate) reads: VecDeque<LeaderRead>,
     pub(crate) forwarded: TakenRequests,
     pub(crate) transfer: Option<Transfer>,
-    /// Set once the leader has asked another to take over: its voters need not wait for the lease any more.
+    /// Set once the leader has sent `TimeoutNow`, because voters in that election do not wait for the lease
+    /// to expire.
     pub(crate) lease_revoked: bool,
-    /// The voters that a change of membership under way leads to.
+    /// The target configuration of the membership change in progress.
     pub(crate) membership_target: Option<Membership>,
 }
 
-/// What the leader knows of one follower.
+/// A follower's replication progress.
 #[derive(Debug)]
 pub(crate) struct Progress {
     pub(crate) next_index: Index,
     pub(crate) match_index: Index,
     mode: Mode,
-    /// A heartbeat of the current round is still to be sent.
+    /// Whether the current round's heartbeat has yet to be sent.
     heartbeat_due: bool,
-    /// The commit index that it was last told.
+    /// The last commit index sent to the follower.
     told_commit: Index,
     pub(crate) acked_round: u64,
     pub(crate) acked_at: Time,
-    /// It has taken a piece of a snapshot, and does not have all that is committed yet.
+    /// Whether the follower has accepted a snapshot chunk and has not yet reached the commit index.
     pub(crate) catches_up: bool,
 }
 
-/// How a follower is fed.
+/// How the leader replicates to a follower.
 #[derive(Debug)]
 enum Mode {
-    /// Where its log agrees is not known: one message at a time.
+    /// The match index is unknown, so only one message is in flight.
     Probe { sent: bool },
-    /// Its log agrees up to `next_index`: entries follow each other without waiting. Holds the last index of
-    /// each message with entries on its way.
+    /// The logs match, so entries are pipelined. Holds the last index of each non-empty message in flight.
     Replicate { on_their_way: VecDeque<Index> },
-    /// It needs a snapshot: one piece at a time.
+    /// The follower needs a snapshot, which is sent one chunk at a time.
     Snapshot {
         last: LogPosition,
         offset: u64,
@@ -89,7 +89,7 @@ impl LeaderState {
         state
     }
 
-    /// Follows a change of membership.
+    /// Adds and removes progress entries to match the configuration.
     fn sync_members(&mut self, leader: NodeId, membership: &Membership, last: Index, now: Time) {
         self.progress
             .retain(|id, _| membership.all().any(|member| member == *id));
@@ -114,7 +114,7 @@ impl Progress {
         self.mode = Mode::Probe { sent: false };
     }
 
-    /// The follower's log is known to agree up to `match_index`.
+    /// Records that the follower's log matches up to `match_index`.
     fn matched(&mut self, match_index: Index) {
         self.match_index = self.match_index.max(match_index);
         match &mut self.mode {
@@ -132,7 +132,7 @@ impl Progress {
         }
     }
 
-    /// Whether a conflict at `prev_index` is news, and not the answer to a message that was since superseded.
+    /// Whether a conflict at `prev_index` is current, rather than a stale response to a superseded request.
     fn is_current_conflict(&self, prev_index: Index) -> bool {
         match self.mode {
             Mode::Probe { .. } => prev_index == self.next_index.previous(),
@@ -143,7 +143,7 @@ impl Progress {
 }
 
 impl Raft {
-    /// Appends an entry of this leader's term. It leaves with the next `ready`.
+    /// Appends an entry in the current term. The next `ready` replicates it.
     pub(crate) fn append_as_leader(&mut self, payload: Payload) {
         let changes_members = matches!(payload, Payload::Membership(_));
         let index = self.log.last_index().next();
@@ -174,11 +174,11 @@ impl Raft {
         for progress in leader.progress.values_mut() {
             progress.heartbeat_due = true;
         }
-        // A leader that is a quorum alone has answered its own round.
+        // A leader that is the only voter acknowledges its own round.
         self.round_answered();
     }
 
-    /// Time passed for a leader.
+    /// Handles the leader's timers.
     pub(crate) fn leader_tick(&mut self) {
         let waits_forever = self.has(BenchmarkMutant::TransferOutlivesTerm);
         let Some(leader) = self.role.leader_state_mut() else {
@@ -195,11 +195,11 @@ impl Raft {
             self.start_round();
             self.advance_membership_change();
         }
-        // Not only with heartbeats, which every read puts off.
+        // Checked on every tick, because each read postpones the heartbeat timer.
         self.step_down_without_quorum();
     }
 
-    /// Thesis §6.2: a leader that a quorum no longer answers steps down, so that its clients need not wait.
+    /// Steps down if no quorum has responded recently, so that clients do not wait in vain (thesis §6.2).
     fn step_down_without_quorum(&mut self) {
         let Some(leader) = self.role.leader_state() else {
             return;
@@ -231,7 +231,7 @@ impl Raft {
         }
     }
 
-    /// Sends each follower what it lacks, as far as its window allows.
+    /// Sends each follower the entries that it lacks, up to its in-flight limit.
     pub(crate) fn feed_followers(&mut self) {
         let Some(leader) = self.role.leader_state() else {
             return;
@@ -285,8 +285,8 @@ impl Raft {
         })
     }
 
-    /// The next message that the follower should get now, if any. Each call makes progress towards `None`: it
-    /// fills the window, or marks the probe, the piece or the heartbeat as sent.
+    /// The next message to send to the follower, if any. Repeated calls eventually return `None`, because
+    /// each one fills the window or marks the probe, chunk or heartbeat as sent.
     fn next_message_for(&mut self, id: NodeId) -> Option<Message> {
         let (term, commit_index, base) = (self.term, self.commit_index, self.log.base());
         if self.awaits_snapshot_response(id) {
@@ -438,7 +438,8 @@ impl Raft {
         self.round_answered();
     }
 
-    /// §5.4.2: an entry of this term that a quorum has logged is committed, and with it all before it.
+    /// Commits the latest entry of this term that a quorum has stored, and with it all earlier entries
+    /// (§5.4.2).
     pub(crate) fn commit_what_a_quorum_has(&mut self) {
         let Some(leader) = self.role.leader_state() else {
             return;
@@ -448,8 +449,9 @@ impl Raft {
             None => self.durable.index(),
         };
         let quorum = self.memberships.current().quorum();
-        // The thesis (§10.2.1) lets a quorum of followers commit what is not yet on the leader's own disk. Here it
-        // must be: what is committed is then applied at the leader before anybody else can show it.
+        // Thesis §10.2.1 lets a quorum of followers commit an entry that the leader has not yet persisted.
+        // Here the leader must have persisted it, so that it applies the entry before any other node can
+        // expose it.
         let index = quorum
             .highest_reached_by(self.enough_voters(), logged)
             .min(self.durable.index());
@@ -466,13 +468,15 @@ impl Raft {
         self.admit_waiting_reads();
     }
 
-    /// Whether this leader knows what is committed: an entry of its own term is (§8).
+    /// Whether an entry of this term is committed, which means that the leader's commit index is current
+    /// (§8).
     pub(crate) fn has_committed_in_own_term(&self) -> bool {
         self.log.term_at(self.commit_index) == Some(self.term)
     }
 }
 
-/// Where to probe next (end of §5.3): skip the whole term in conflict, unless the leader has entries of it too.
+/// The next index to probe (end of §5.3). Skips the entire conflicting term, unless the leader also has
+/// entries in it.
 fn next_after_conflict(
     log: &crate::log::Log,
     prev_index: Index,

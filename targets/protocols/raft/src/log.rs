@@ -1,5 +1,5 @@
-//! The log in memory: the entries after a base, and the snapshot that stands for everything up to some entry at
-//! or after that base. Entries between base and snapshot are kept for followers that are only a little behind.
+//! The in-memory log: the entries after a base position, and a snapshot whose last included entry is at or
+//! after the base. The entries between the two are retained for followers that lag slightly.
 
 use std::collections::VecDeque;
 
@@ -15,7 +15,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// The last entry; that of the snapshot if there is none after it.
+    /// The position of the last entry, or the base if the log is empty.
     pub(crate) fn last(&self) -> LogPosition {
         self.entries.back().map_or(self.base, Entry::position)
     }
@@ -24,7 +24,7 @@ impl Log {
         self.last().index
     }
 
-    /// The entry before the first one that is still held.
+    /// The position before the first retained entry.
     pub(crate) fn base(&self) -> LogPosition {
         self.base
     }
@@ -39,7 +39,7 @@ impl Log {
             .map_or(Index(0), |snapshot| snapshot.last.index)
     }
 
-    /// The term of the entry at `index`, if it is held or is the base.
+    /// The term at `index`, if that entry is retained or is the base.
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.base.index {
             return Some(self.base.term);
@@ -52,8 +52,8 @@ impl Log {
         self.entries.get(usize::try_from(offset).ok()?)
     }
 
-    /// The entries from `from` on, at most `max_entries` of them and about `max_bytes` of payload, at least one
-    /// if there is any.
+    /// The entries from `from` on, limited to `max_entries` and about `max_bytes` of payload. Returns at
+    /// least one entry if any exists.
     pub(crate) fn slice(&self, from: Index, max_entries: usize, max_bytes: usize) -> Vec<Entry> {
         debug_assert!(
             from > self.base.index,
@@ -75,7 +75,7 @@ impl Log {
             .collect()
     }
 
-    /// Appends the entry after the last.
+    /// Appends an entry, which must have the next index.
     pub(crate) fn append(&mut self, entry: Entry) {
         assert_eq!(entry.index, self.last_index().next(), "entries are consecutive");
         self.entries.push_back(entry);
@@ -91,7 +91,8 @@ impl Log {
             .truncate(usize::try_from(from.0 - self.base.index.0 - 1).unwrap_or(usize::MAX));
     }
 
-    /// Lets `snapshot` stand for the log up to its last entry, of which the last `keep` entries stay.
+    /// Replaces the log up to the snapshot's last entry with `snapshot`, but retains the last `keep` of those
+    /// entries.
     pub(crate) fn compact(&mut self, snapshot: Snapshot, keep: u64) {
         let base = Index(snapshot.last.index.0.saturating_sub(keep));
         if base > self.base.index {
@@ -105,8 +106,8 @@ impl Log {
         self.snapshot = Some(snapshot);
     }
 
-    /// Starts from a snapshot of another node. Entries after it stay if the log contains its last entry (§7,
-    /// figure 13, step 6); else all go.
+    /// Installs a snapshot. If the log contains its last included entry, the entries after it are retained
+    /// (§7, figure 13, step 6). Otherwise the entire log is discarded.
     pub(crate) fn install(&mut self, snapshot: Snapshot) {
         let last = snapshot.last;
         if last.index >= self.base.index && self.term_at(last.index) == Some(last.term) {
@@ -118,7 +119,7 @@ impl Log {
         }
     }
 
-    /// The last index whose entry has a term of at most `term`.
+    /// The index of the last entry in `term`, if the log has one.
     pub(crate) fn last_index_of_term(&self, term: Term) -> Option<Index> {
         self.entries
             .iter()
@@ -128,7 +129,7 @@ impl Log {
             .map(|entry| entry.index)
     }
 
-    /// The first index held whose entry has the term of the entry at `index`.
+    /// The first retained index with the same term as the entry at `index`.
     pub(crate) fn first_index_of_term_at(&self, index: Index) -> Index {
         let term = self.term_at(index);
         let mut first = index;
@@ -146,14 +147,14 @@ impl Log {
             .skip_while(move |entry| entry.index <= snapshot)
     }
 
-    /// All entries that are held.
+    /// All retained entries.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter()
     }
 }
 
 impl Entry {
-    /// About how large the entry is when encoded, in bytes.
+    /// The approximate encoded size in bytes.
     fn approximate_bytes(&self) -> usize {
         use crate::message::Payload;
         const HEADER: usize = 24;

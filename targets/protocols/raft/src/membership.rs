@@ -1,8 +1,9 @@
-//! Who belongs to the cluster, and how that changes: in two phases, by joint consensus (§6).
+//! Cluster membership changes by joint consensus (§6).
 //!
-//! A change goes `learners → joint → final`. New members first receive the log without a vote, so that they do
-//! not hold up commitment (§6, "non-voting members"); the joint configuration needs majorities of both the old
-//! and the new voters; the final one only of the new. A membership is in force as soon as it is in the log.
+//! A change appends three configurations: `learners → joint → final`. New members first receive the log as
+//! non-voting members, so that they do not delay commits (§6). The joint configuration (`C_old,new`) requires
+//! majorities of both the old and the new voters. The final one (`C_new`) requires only a majority of the new
+//! voters. A configuration takes effect as soon as it is appended.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::NodeId;
@@ -12,23 +13,23 @@ use crate::benchmark::BenchmarkMutant;
 use crate::message::{Entry, Index, Payload};
 use crate::{Mutant, Raft};
 
-/// A new member has caught up when it lacks at most this many committed entries (thesis §4.2.1 uses rounds; the
-/// aim is the same: that the last of them fit well within an election timeout).
+/// A new member has caught up when it lacks at most this many committed entries. Thesis §4.2.1 counts rounds
+/// instead, with the same goal: the remaining entries replicate well within an election timeout.
 const CAUGHT_UP_WITHIN_ENTRIES: u64 = 64;
 
-/// A configuration of the cluster.
+/// A cluster configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Membership {
-    /// The voters, ascending; those to come while the configuration is joint.
+    /// The voters in ascending order. In a joint configuration, these are the voters of `C_new`.
     pub voters: Vec<NodeId>,
-    /// The voters being left; empty unless the configuration is joint.
+    /// The voters of `C_old` in a joint configuration, otherwise empty.
     pub outgoing: Vec<NodeId>,
-    /// Members that receive the log and have no vote.
+    /// Non-voting members, which only receive the log.
     pub learners: Vec<NodeId>,
 }
 
 impl Membership {
-    /// A simple configuration of these voters.
+    /// A non-joint configuration with these voters.
     #[must_use]
     pub fn of(mut voters: Vec<NodeId>) -> Self {
         voters.sort_unstable();
@@ -39,19 +40,19 @@ impl Membership {
         }
     }
 
-    /// Whether two majorities are needed.
+    /// Whether this is a joint configuration, which requires two majorities.
     #[must_use]
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
     }
 
-    /// Whether `id` has a vote.
+    /// Whether `id` is a voting member.
     #[must_use]
     pub fn is_voter(&self, id: NodeId) -> bool {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
 
-    /// Every member, each once.
+    /// All members, without duplicates.
     pub fn all(&self) -> impl Iterator<Item = NodeId> + '_ {
         let outgoing = self.outgoing.iter().filter(|id| !self.voters.contains(id));
         let learners = self.learners.iter().filter(|id| !self.is_voter(**id));
@@ -66,10 +67,12 @@ impl Membership {
     }
 }
 
-/// The memberships in the log: the latest is in force, and a truncated one falls back to its predecessor.
+/// The configurations in the log. The latest is in effect. If it is truncated, the node reverts to the
+/// previous one.
 #[derive(Debug)]
 pub(crate) struct MembershipHistory {
-    /// By index, ascending; never empty. The first is that of the snapshot, or of the start at index 0.
+    /// Sorted by index and never empty. The first is the snapshot's configuration, or the initial one at
+    /// index 0.
     known: Vec<(Index, Membership)>,
 }
 
@@ -88,7 +91,7 @@ impl MembershipHistory {
         self.known.last().expect("never empty").0
     }
 
-    /// The membership in force at `index`.
+    /// The configuration in effect at `index`.
     pub(crate) fn at(&self, index: Index) -> &Membership {
         let known = self.known.iter().rev().find(|(from, _)| *from <= index);
         &known.unwrap_or(&self.known[0]).1
@@ -105,18 +108,18 @@ impl MembershipHistory {
         self.known.truncate(keep.max(1));
     }
 
-    /// Forgets what lies before the membership in force at `index`.
+    /// Discards the configurations before the one in effect at `index`.
     pub(crate) fn compact(&mut self, index: Index) {
         self.known.drain(..self.superseded_at(index));
     }
 
-    /// Whether `id` has a vote in the membership in force at `index`, or in a later one.
+    /// Whether `id` is a voter in the configuration in effect at `index`, or in a later one.
     pub(crate) fn is_voter_from(&self, index: Index, id: NodeId) -> bool {
         let mut in_force = self.known[self.superseded_at(index)..].iter();
         in_force.any(|(_, membership)| membership.is_voter(id))
     }
 
-    /// How many memberships another has replaced at `index`.
+    /// The number of configurations that are superseded at `index`.
     fn superseded_at(&self, index: Index) -> usize {
         let later = self.known.iter().skip(1);
         later.take_while(|(from, _)| *from <= index).count()
@@ -124,9 +127,9 @@ impl MembershipHistory {
 }
 
 impl Raft {
-    /// Takes up a change to `target`, if this node leads and no other change is under way. One that only waits for its new
-    /// members to catch up has changed no vote yet: another takes its place, so that a member that never comes holds up
-    /// nothing for ever.
+    /// Starts a change to `target`, if this node is the leader and no other change is in progress. A change
+    /// that is still waiting for its learners to catch up has not altered the voters, so it can be replaced.
+    /// An unreachable new member therefore cannot block changes forever.
     pub(crate) fn start_membership_change(&mut self, target: Vec<NodeId>) -> bool {
         let target = Membership::of(target);
         let current = self.memberships.current().clone();
@@ -160,8 +163,8 @@ impl Raft {
         true
     }
 
-    /// Takes the next step of a change, once the step before it is committed. A new leader finishes the joint
-    /// configuration of its predecessor; learners that a predecessor left behind stay learners.
+    /// Advances a change once its previous step is committed. A new leader completes its predecessor's joint
+    /// configuration, but does not promote the learners that its predecessor added.
     pub(crate) fn advance_membership_change(&mut self) {
         let Some(leader) = self.role.leader_state() else {
             return;

@@ -1,4 +1,4 @@
-//! What Raft nodes say to each other, and what they keep.
+//! Raft's RPC messages and persistent records.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{NodeId, RequestId};
@@ -6,73 +6,73 @@ use splitbrain_consensus::{NodeId, RequestId};
 use crate::membership::Membership;
 use crate::reads::ReadMode;
 
-/// A term: the logical clock of leaderships (§5.1). At most one leader is elected in each.
+/// A term, Raft's logical clock (§5.1). At most one leader is elected in each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Term(pub u64);
 
-/// A position in the log, from 1; 0 is before the first entry.
+/// A log index. The first entry has index 1, so 0 precedes all entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Index(pub u64);
 
 impl Index {
-    /// The position after this one.
+    /// The next index.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
 
-    /// The position before this one; 0 stays 0.
+    /// The previous index, saturating at 0.
     #[must_use]
     pub fn previous(self) -> Self {
         Self(self.0.saturating_sub(1))
     }
 }
 
-/// The position and term of an entry; what two logs are compared by.
+/// The term and index of an entry. The derived order is the "up-to-date" comparison of §5.4.1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LogPosition {
-    /// The term comes first: a log whose last entry has the later term is the more up-to-date (§5.4.1).
+    /// Compared first: the log whose last entry has the later term is more up-to-date.
     pub term: Term,
-    /// With equal terms the longer log is.
+    /// Breaks ties: the longer log is more up-to-date.
     pub index: Index,
 }
 
-/// What an entry carries.
+/// The content of a log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
-    /// Nothing: a new leader appends one so that it can commit what its predecessors left (§8).
+    /// A no-op, which a new leader appends to commit the entries of earlier terms (§8).
     Noop,
-    /// A command of the state machine.
+    /// A state machine command.
     Command {
-        /// The request that it stems from.
+        /// The originating client request.
         id: RequestId,
-        /// The state machine's own encoding.
+        /// The command, as encoded by the state machine.
         command: Vec<u8>,
     },
-    /// A read that takes its place in the log (read mode `log`).
+    /// A read that is ordered through the log (read mode `log`).
     Read {
-        /// The request that it stems from.
+        /// The originating client request.
         id: RequestId,
-        /// The state machine's own encoding.
+        /// The query, as encoded by the state machine.
         query: Vec<u8>,
     },
-    /// A change of who belongs to the cluster (§6), in force from the moment it is in the log.
+    /// A cluster configuration (§6). It takes effect when it is appended, without waiting for commit.
     Membership(Membership),
 }
 
-/// One entry of the log.
+/// A log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Entry {
-    /// Where it stands.
+    /// The entry's index in the log.
     pub index: Index,
     /// The term of the leader that created it.
     pub term: Term,
-    /// What it carries.
+    /// The entry's content.
     pub payload: Payload,
 }
 
 impl Entry {
-    /// Its position and term.
+    /// The entry's term and index.
     #[must_use]
     pub fn position(&self) -> LogPosition {
         LogPosition {
@@ -82,182 +82,185 @@ impl Entry {
     }
 }
 
-/// The state of the state machine after the entry at `last`, which stands for the log up to there (§7).
+/// A snapshot of the state machine, which replaces the log up to and including `last` (§7).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// The last entry that it contains.
+    /// The last included entry.
     pub last: LogPosition,
     /// The membership as of `last`.
     pub membership: Membership,
-    /// The state machine's own encoding.
+    /// The state, as encoded by the state machine.
     pub data: Vec<u8>,
 }
 
-/// What is persisted. Replayed in order after a restart.
+/// A record in the write-ahead log. Recovery replays the records in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The latest term seen, and the vote given in it (§5.2).
+    /// The current term and the vote cast in it (§5.2).
     Vote {
-        /// `currentTerm` of the paper.
+        /// The paper's `currentTerm`.
         term: Term,
-        /// `votedFor` of the paper.
+        /// The paper's `votedFor`.
         voted_for: Option<NodeId>,
     },
-    /// An entry. It replaces whatever was logged at its index and after.
+    /// A log entry. It overwrites any existing entries at or after its index.
     Entry(Entry),
     /// A snapshot, which replaces the log up to its last entry.
     Snapshot(Snapshot),
 }
 
-/// Whether an `AppendEntries` fitted the follower's log.
+/// The result of the `AppendEntries` consistency check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AppendOutcome {
-    /// The follower's log equals the leader's up to here, durably.
+    /// The follower accepted the request.
     Matched {
-        /// The last index that is known to be equal and durable.
+        /// The follower's log is durable and matches the leader's up to this index.
         match_index: Index,
     },
-    /// The follower has no entry of `prev`'s term at `prev`'s index.
+    /// The follower's log has no entry that matches `prev`.
     Conflict {
-        /// `prev.index` of the request, by which a late answer is recognised.
+        /// The request's `prev.index`, which lets the leader detect a stale response.
         prev_index: Index,
-        /// The term that the follower has there; none if its log is shorter.
+        /// The term of the conflicting entry, or `None` if the follower's log is too short.
         term: Option<Term>,
-        /// The first index that the follower has of that term, or the index after its last (end of §5.3).
+        /// The follower's first index in that term, or its last index plus one (end of §5.3).
         first_index: Index,
     },
 }
 
-/// A message. Every one carries its sender's term; a later one makes the receiver a follower (§5.1), but for a
-/// `PreVote` and its granted answer, a `ForwardReadReply`, and a `RequestVote` that the receiver is deaf to.
+/// A message between nodes. Each carries a term, and a higher term makes the receiver a follower (§5.1). The
+/// exceptions are `PreVote`, a granted `PreVoteReply`, `ForwardReadReply`, and a `RequestVote` that the
+/// receiver ignores because it has a live leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// Would you vote for me in this term? (Thesis §9.6.) Changes nothing at the receiver.
+    /// Asks whether the receiver would vote for the sender (thesis §9.6). It does not change the receiver's
+    /// state.
     PreVote {
         /// The term that the sender would campaign in: its current one plus one.
         term: Term,
-        /// The end of the sender's log.
+        /// The sender's last log entry.
         last: LogPosition,
     },
-    /// The answer to `PreVote`.
+    /// The response to `PreVote`.
     PreVoteReply {
-        /// The term asked about if granted, else the current term of the receiver.
+        /// The requested term if granted, otherwise the voter's current term.
         term: Term,
-        /// Whether it would.
+        /// Whether the pre-vote was granted.
         granted: bool,
     },
-    /// Vote for me (§5.2).
+    /// A candidate's request for a vote (§5.2).
     RequestVote {
         /// The sender's term.
         term: Term,
-        /// The end of the sender's log.
+        /// The sender's last log entry.
         last: LogPosition,
-        /// The old leader itself asked for this campaign, so that hearing from it is no reason to refuse
-        /// (thesis §3.10, §4.2.3).
+        /// The leader initiated this election to transfer leadership, so voters take part even if they have a
+        /// live leader (thesis §3.10, §4.2.3).
         transfer: bool,
     },
-    /// The answer to `RequestVote`.
+    /// The response to `RequestVote`.
     RequestVoteReply {
         /// The voter's term.
         term: Term,
-        /// Whether it gave its vote.
+        /// Whether the vote was granted.
         granted: bool,
     },
-    /// Replicates entries; without any it is a heartbeat (§5.3).
+    /// Replicates log entries. With no entries, it is a heartbeat (§5.3).
     AppendEntries {
         /// The leader's term.
         term: Term,
-        /// The entry before the first of `entries`.
+        /// The entry that precedes `entries`: the paper's `prevLogIndex` and `prevLogTerm`.
         prev: LogPosition,
         /// Consecutive entries.
         entries: Vec<Entry>,
         /// The leader's commit index.
         commit_index: Index,
-        /// The leader's latest round of heartbeats. Its echo tells when the follower still followed.
+        /// The leader's latest heartbeat round. The response echoes it, which proves that the follower still
+        /// recognized the leader after the round began.
         round: u64,
     },
-    /// The answer to `AppendEntries` and to a complete `InstallSnapshot`.
+    /// The response to `AppendEntries`, and to an `InstallSnapshot` that completes the transfer.
     AppendEntriesReply {
         /// The follower's term.
         term: Term,
-        /// The round that it answers.
+        /// The request's heartbeat round.
         round: u64,
-        /// What became of it.
+        /// Whether the follower accepted the request.
         outcome: AppendOutcome,
     },
-    /// A piece of a snapshot, for a follower whose next entry the leader has discarded (§7).
+    /// A snapshot chunk, for a follower whose next entry the leader has compacted (§7).
     InstallSnapshot {
         /// The leader's term.
         term: Term,
-        /// The last entry that the snapshot contains.
+        /// The snapshot's last included entry.
         last: LogPosition,
         /// The membership as of `last`.
         membership: Membership,
-        /// Where in the encoded state the piece belongs, in bytes.
+        /// The chunk's byte offset in the snapshot.
         offset: u64,
-        /// The piece.
+        /// The chunk's data.
         piece: Vec<u8>,
-        /// Whether it is the last one.
+        /// Whether this is the last chunk.
         done: bool,
         /// As in `AppendEntries`.
         round: u64,
     },
-    /// The answer to an `InstallSnapshot` that left the snapshot incomplete.
+    /// The response to an `InstallSnapshot` that does not complete the transfer.
     InstallSnapshotReply {
         /// The follower's term.
         term: Term,
-        /// The last entry of the snapshot concerned.
+        /// The snapshot's last included entry.
         last: LogPosition,
-        /// How many bytes the follower has: where to go on.
+        /// The number of bytes received, which is the offset of the next chunk.
         received: u64,
         /// As in `AppendEntriesReply`.
         round: u64,
     },
-    /// A client's request that a follower passes on. Valid only in this term, in which its receiver leads and
-    /// takes each id once: so a copy made by the network changes nothing.
+    /// A client request that a follower forwards to the leader. It is valid only in `term`, and the leader of
+    /// that term accepts each request ID once, so a duplicated message has no effect.
     Forward {
-        /// The term in which the sender believes the receiver to lead.
+        /// The term that the sender believes the receiver leads.
         term: Term,
         /// The request: a `Command` or a `Read`.
         payload: Payload,
     },
-    /// A read that a follower passes on to be served by the leader's own state machine.
+    /// A read that a follower forwards for the leader to serve from its own state machine.
     ForwardRead {
         /// The sender's term.
         term: Term,
-        /// The request.
+        /// The client request.
         id: RequestId,
-        /// How it is to be served.
+        /// The read mode.
         mode: ReadMode,
-        /// The state machine's own encoding.
+        /// The query, as encoded by the state machine.
         query: Vec<u8>,
     },
-    /// The answer to `ForwardRead`.
+    /// The response to `ForwardRead`.
     ForwardReadReply {
-        /// The term of the node that served it. It tells nothing new, and deposes nobody.
+        /// The term of the node that served the read. The receiver does not adopt it.
         term: Term,
-        /// The request.
+        /// The client request.
         id: RequestId,
-        /// The state machine's answer; none if the receiver does not lead.
+        /// The query result, or `None` if the responding node is not the leader.
         result: Option<Vec<u8>>,
     },
-    /// Which index must I have applied to read at this moment? (Thesis §6.4.)
+    /// Requests a read index: the index that the sender must apply before it serves a read (thesis §6.4).
     ReadIndex {
         /// The sender's term.
         term: Term,
-        /// The request.
+        /// The client request.
         id: RequestId,
     },
-    /// The answer to `ReadIndex`.
+    /// The response to `ReadIndex`.
     ReadIndexReply {
         /// The leader's term.
         term: Term,
-        /// The request.
+        /// The client request.
         id: RequestId,
-        /// The index; none if the receiver does not lead.
+        /// The read index, or `None` if the responding node is not the leader.
         index: Option<Index>,
     },
-    /// Campaign now: your log is complete, and I want you to lead (thesis §3.10).
+    /// Makes the caught-up target of a leadership transfer start an election immediately (thesis §3.10).
     TimeoutNow {
         /// The leader's term.
         term: Term,
@@ -265,7 +268,7 @@ pub enum Message {
 }
 
 impl Message {
-    /// The term that the message speaks for.
+    /// The message's term.
     #[must_use]
     pub fn term(&self) -> Term {
         match self {

@@ -1,47 +1,47 @@
-//! The planted bugs. Each breaks one rule that Raft's safety rests on, and is chosen at run time. A harness that
-//! misses one of them would miss the same mistake in a real system.
+//! Mutants: deliberate bugs that are enabled at run time. Each violates one rule that Raft's correctness
+//! depends on. A harness that misses a mutant would miss the same bug in a real system.
 
 use splitbrain_consensus::{Planted, describe_mutants};
 
-/// A planted bug.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
-    /// The vote is forgotten by a restart, and the node votes at once (waiting out an election timeout, as the clean
-    /// core does, would hide most of the damage).
+    /// `votedFor` is lost on restart, and the node votes immediately. (Waiting for an election timeout, as a
+    /// correct node does, would usually mask the bug.)
     VoteNotPersisted,
-    /// The term, and with it the vote, is forgotten by a restart.
+    /// `currentTerm` and `votedFor` are lost on restart.
     TermNotPersisted,
-    /// Votes are given to candidates whose log is behind.
+    /// Votes are granted to candidates whose log is less up-to-date.
     VoteWithoutLogCheck,
-    /// Entries of older terms are committed by counting, and so no no-op is appended.
+    /// The leader commits entries of earlier terms by counting replicas, and appends no no-op.
     CommitOlderTerm,
     /// A follower keeps its own entry where it conflicts with the leader's.
     ConflictNotTruncated,
-    /// Half of the voters counts as a majority.
+    /// Half of the voters count as a majority.
     MajorityAsHalf,
-    /// The leader applies and answers what it has logged, before a quorum has.
+    /// The leader applies an entry and responds to the client before a quorum has stored it.
     AnswerBeforeCommit,
-    /// Followers apply what they have logged, before it is committed.
+    /// Followers apply uncommitted entries.
     ApplyBeforeCommit,
-    /// A read index is given without confirming leadership.
+    /// The leader issues a read index without confirming its leadership.
     ReadIndexWithoutHeartbeat,
-    /// A read index is given before an entry of the leader's own term is committed, and so no no-op is appended.
+    /// The leader issues a read index before it has committed an entry in its term, and appends no no-op.
     ReadIndexWithoutOwnTerm,
-    /// A follower that was given a read index does not wait until it has applied it.
+    /// A follower serves a read before it has applied the log up to the read index.
     FollowerReadWithoutWait,
     /// A snapshot lacks the last entries that it claims to contain.
     SnapshotForgetsLast,
-    /// A snapshot of the leader replaces the log, and not the state.
+    /// Installing the leader's snapshot replaces the log but does not restore the state machine.
     SnapshotNotRestored,
-    /// A restarted node answers local reads before it has applied again what it had applied.
+    /// A restarted node serves local reads before it has reapplied its log.
     LocalReadAfterRestart,
-    /// The lease lasts a whole election timeout, as if all clocks ran alike.
+    /// The lease lasts a full election timeout, with no margin for clock drift.
     LeaseIgnoresDrift,
     /// Entries are acknowledged before they are synced to disk.
     AckBeforeSync,
-    /// The old voters are replaced by the new ones at once.
+    /// The cluster switches directly from the old configuration to the new one.
     ChangeWithoutJoint,
-    /// A leader whose entries a follower refuses sends the same again.
+    /// The leader resends rejected entries instead of decrementing `nextIndex`.
     ConflictNotProbed,
     /// A candidate counts a late pre-vote as a vote, which etcd's Raft guards against.
     PreVoteCounted,
@@ -51,7 +51,7 @@ pub enum Mutant {
     OverwriteNotReplayed,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::VoteNotPersisted,

@@ -4,33 +4,34 @@ use splitbrain_consensus::options::{self, COUNT_MAX, OptionError, Setting};
 
 use crate::mutants::Mutant;
 
-/// Timeouts, limits, and the planted bug. Times are in microseconds of the node's own clock.
+/// Timeouts, limits and the enabled mutant. Times are in microseconds on the node's local clock.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// The least election timeout. A follower waits for a random time from this up to twice this (§5.2, §9.3).
-    /// Also the time for which a node that heard from a leader refuses to depose it (thesis §4.2.3).
+    /// The minimum election timeout. The actual timeout is random, between this and twice this (§5.2, §9.3).
+    /// A node also ignores vote requests for this long after a message from the leader (thesis §4.2.3).
     pub election_timeout_us: u64,
-    /// How often a leader without other traffic makes itself heard.
+    /// The interval between a leader's heartbeats.
     pub heartbeat_interval_us: u64,
-    /// A leader that has heard from no quorum for so long steps down (thesis §6.2, which leaves the time open).
-    /// Only its own clients notice: the rest of the cluster elects another after the election timeout.
+    /// A leader steps down if no quorum responds for this long (thesis §6.2, which leaves the time open).
+    /// This affects only its own clients, because the other nodes elect a new leader after the election
+    /// timeout.
     pub leader_quorum_timeout_us: u64,
-    /// The bound on how fast or slow any node's clock may run, in parts per million, below a million. The
-    /// lease is shortened by it (thesis §6.4.1).
+    /// The bound on any node's clock drift, in parts per million (less than a million). The lease is
+    /// shortened accordingly (thesis §6.4.1).
     pub clock_drift_bound_ppm: u64,
     /// Take a snapshot when this many entries have been applied since the last one.
     pub snapshot_threshold_entries: u64,
-    /// How many entries before a snapshot are kept for followers that are a little behind.
+    /// The number of entries before a snapshot that are retained for lagging followers.
     pub snapshot_trailing_entries: u64,
-    /// The size of one piece of a snapshot sent to a follower, bytes.
+    /// The size of an `InstallSnapshot` chunk in bytes.
     pub snapshot_piece_bytes: usize,
-    /// The most entries in one `AppendEntries`.
+    /// The maximum number of entries in one `AppendEntries`.
     pub append_entries_max: usize,
-    /// The most payload in one `AppendEntries`, bytes.
+    /// The maximum payload of one `AppendEntries` in bytes.
     pub append_bytes_max: usize,
-    /// The most `AppendEntries` with entries on their way to one follower without an answer.
+    /// The maximum number of non-empty `AppendEntries` in flight to one follower.
     pub append_window: usize,
-    /// The planted bug, if any.
+    /// The enabled mutant, if any.
     pub mutant: Option<Mutant>,
 }
 
@@ -43,7 +44,7 @@ impl Default for Options {
             heartbeat_interval_us: 40_000,
             leader_quorum_timeout_us: 2_000_000,
             clock_drift_bound_ppm: 100_000,
-            // Often enough that a node which was cut off for a second may well meet one.
+            // Low enough that a node that is partitioned for a second is likely to need a snapshot.
             snapshot_threshold_entries: 2_500,
             snapshot_trailing_entries: 500,
             snapshot_piece_bytes: 64 * 1024,
@@ -56,9 +57,9 @@ impl Default for Options {
 }
 
 impl Options {
-    /// How long after a round of heartbeats began, which a quorum then answered, the leader may answer reads
-    /// alone. No follower of that quorum votes for another before its own clock has counted an election timeout
-    /// since; the leader's clock may be slow and theirs fast by the bound each (thesis §6.4.1).
+    /// The lease duration, measured from the start of a heartbeat round that a quorum acknowledged. No member
+    /// of that quorum votes until an election timeout has elapsed on its own clock. The leader's clock may be
+    /// slow and the followers' clocks fast, each by the drift bound (thesis §6.4.1).
     #[must_use]
     pub fn lease_us(&self) -> u64 {
         const MILLION: u64 = 1_000_000;
@@ -69,7 +70,7 @@ impl Options {
         self.election_timeout_us * (MILLION - drift) / (MILLION + drift)
     }
 
-    /// Sets the option `name`, as `--option name=value` gives it.
+    /// Sets an option from `--option name=value`.
     ///
     /// # Errors
     /// If there is no such option, or it does not accept the value.

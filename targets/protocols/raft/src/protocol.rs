@@ -1,4 +1,4 @@
-//! Raft behind the contract: inputs are dispatched here, and outputs gathered.
+//! Implements [`Protocol`] for Raft: dispatches inputs and collects outputs.
 
 use splitbrain_consensus::{
     CatchUp, Members, NodeId, Protocol, Ready, RequestId, Setup, Status, Time, Version, branches,
@@ -129,18 +129,18 @@ impl Protocol for Raft {
 }
 
 impl Raft {
-    /// Follows a later term (§5.1). Returns whether the message is to be handled.
+    /// Adopts the message's term if it is higher (§5.1). Returns whether to process the message.
     fn adopt_term(&mut self, message: &Message) -> bool {
         let term = message.term();
         if term <= self.term {
             return true;
         }
         match message {
-            // A question, and its answer: no term begins by them.
+            // A pre-vote carries a prospective term, which has not started.
             Message::PreVote { .. } | Message::PreVoteReply { granted: true, .. } => {}
-            // Says in which term a read was served, and nothing of this node's.
+            // This term only reports when the read was served.
             Message::ForwardReadReply { .. } => {}
-            // Thesis §4.2.3: not even its term counts.
+            // Thesis §4.2.3: ignore the request, including its term.
             Message::RequestVote { transfer: false, .. } if self.hears_a_leader() => return false,
             _ => self.become_follower(term, None),
         }
@@ -152,7 +152,8 @@ impl Raft {
         match message {
             Message::PreVote { term, last } => self.on_pre_vote(from, term, last),
             Message::PreVoteReply { term, granted } => self.on_pre_vote_reply(from, term, granted),
-            // The same where the term itself came by another message: a fresh lease may rest on this node's deafness.
+            // Also ignore it if another message already raised the term, because a new lease may depend on
+            // this node not voting.
             Message::RequestVote { transfer: false, .. } if current && self.hears_a_leader() => {}
             Message::RequestVote { last, .. } if current => self.on_request_vote(from, last),
             Message::RequestVote { .. } => {
@@ -201,7 +202,7 @@ impl Raft {
         }
     }
 
-    /// Messages that mean something only in the term that they were sent in.
+    /// Dispatches the messages that are valid only in the term in which they were sent.
     fn dispatch_current(&mut self, from: NodeId, message: Message) {
         match message {
             Message::RequestVoteReply { granted, .. } => self.on_request_vote_reply(from, granted),

@@ -1,4 +1,4 @@
-//! The state of a Raft node, and the pieces that every role uses.
+//! The state of a Raft node, and helpers that all roles use.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -17,7 +17,7 @@ use crate::reads::ReaderState;
 use crate::role::RoleState;
 use crate::snapshot::IncomingSnapshot;
 
-/// A Raft node without its input and output.
+/// A Raft node. It performs no I/O.
 #[derive(Debug)]
 pub struct Raft {
     pub(crate) id: NodeId,
@@ -35,17 +35,17 @@ pub struct Raft {
     pub(crate) commit_index: Index,
     pub(crate) last_applied: Index,
     pub(crate) role: RoleState,
-    /// When a node that is no leader loses patience.
+    /// When the election timeout of a follower or candidate elapses.
     pub(crate) election_deadline: Time,
-    /// When a current leader was last heard from. A node that starts acts as if it just had been: in an earlier
-    /// life it may have supported a lease that still runs.
+    /// The time of the last message from a current leader. It is initialized to the start time, because an
+    /// unexpired lease may depend on a heartbeat that the previous incarnation acknowledged.
     pub(crate) heard_from_leader_at: Option<Time>,
-    /// The last round of heartbeats that this follower answered in this term.
+    /// The latest heartbeat round that this follower acknowledged in this term.
     pub(crate) answered_round: u64,
 
     pub(crate) durable: Durable,
     pub(crate) incoming_snapshot: Option<IncomingSnapshot>,
-    /// Whether the host was asked for a snapshot that it has not yet delivered.
+    /// Whether a snapshot request to the host is outstanding.
     pub(crate) snapshot_requested: bool,
     pub(crate) reader: ReaderState,
     /// Only with a mutant: the snapshot is missing from the persisted records.
@@ -122,7 +122,7 @@ impl Raft {
         self.options.mutant == Some(mutant)
     }
 
-    /// Whether the voters that `agrees` holds for decide.
+    /// Whether the voters that satisfy `agrees` form a quorum.
     pub(crate) fn is_quorum(&self, agrees: impl Fn(NodeId) -> bool) -> bool {
         self.memberships
             .current()
@@ -130,7 +130,7 @@ impl Raft {
             .is_reached_by(self.enough_voters(), agrees)
     }
 
-    /// How many of so many voters are enough.
+    /// The quorum size as a function of the number of voters.
     pub(crate) fn enough_voters(&self) -> fn(usize) -> usize {
         if self.is(Mutant::MajorityAsHalf) {
             |voters| (voters / 2).max(1)
@@ -139,18 +139,18 @@ impl Raft {
         }
     }
 
-    /// Starts the wait for a leader anew, with a random length (§5.2).
+    /// Restarts the election timer with a randomized timeout (§5.2).
     pub(crate) fn reset_election_timer(&mut self) {
         let least = self.options.election_timeout_us;
         self.election_deadline = self.now.plus_micros(least + self.rng.next_u64() % least);
     }
 
-    /// The message may leave at once.
+    /// Queues a message that can be sent immediately.
     pub(crate) fn send(&mut self, to: NodeId, message: Message) {
         self.out.messages.push((to, message));
     }
 
-    /// The message may leave once all that is recorded so far is persisted.
+    /// Queues a message to be sent once all records so far are persisted.
     pub(crate) fn send_after(&mut self, to: NodeId, message: Message) {
         self.out.messages_after.push((to, message));
     }
@@ -159,18 +159,18 @@ impl Raft {
         self.out.effects.push(effect);
     }
 
-    /// Tells the client of this node that it gets no result.
+    /// Rejects a request from a local client.
     pub(crate) fn refuse(&mut self, id: RequestId, refusal: Refusal) {
         debug_assert!(self.is_mine(id));
         self.effect(Effect::Refuse { id, refusal });
     }
 
-    /// Whether the request is of a client of this node, in this life.
+    /// Whether this incarnation of this node received the request from its client.
     pub(crate) fn is_mine(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }
 
-    /// Persists term and vote.
+    /// Persists the current term and vote.
     pub(crate) fn record_vote(&mut self) {
         let (term, voted_for) = match self.options.mutant {
             Some(Mutant::VoteNotPersisted) => (self.term, None),
@@ -182,7 +182,7 @@ impl Raft {
         self.durable.vote_recorded();
     }
 
-    /// Appends an entry to the log and to what is to be persisted.
+    /// Appends an entry to the log and queues it for persistence.
     pub(crate) fn append(&mut self, entry: Entry) {
         self.memberships.note(&entry);
         self.out.records.push(Record::Entry(entry.clone()));
@@ -193,7 +193,7 @@ impl Raft {
         }
     }
 
-    /// Makes the snapshot and what follows it the whole of what is persisted.
+    /// Replaces the write-ahead log with the vote, the snapshot and the entries after it.
     pub(crate) fn rewrite_records(&mut self) {
         let snapshot = self.log.snapshot().cloned().map(Record::Snapshot);
         let entries: Vec<_> = self.log.after_snapshot().cloned().map(Record::Entry).collect();
@@ -219,7 +219,7 @@ impl Raft {
 
     /// Deletes the entries from `from` on, which conflict with the leader's.
     pub(crate) fn truncate(&mut self, from: Index) {
-        // Figure 3, State Machine Safety: were a committed entry deleted, a planted bug would be to blame.
+        // Figure 3, State Machine Safety: only a mutant can delete a committed entry.
         assert!(
             from > self.commit_index || self.is_mutated(),
             "a committed entry was deleted"
@@ -228,12 +228,13 @@ impl Raft {
         self.log.truncate(from);
         self.memberships.truncate(from);
         self.durable.truncated(from);
-        // Deleted entries were never applied, in this life or an earlier one.
+        // Deleted entries were never applied, by this incarnation or an earlier one.
         self.reader.local_floor = self.reader.local_floor.min(from.previous());
     }
 
-    /// Applies what is committed, and serves the reads that waited for it. Only what is durable here is applied,
-    /// so that a restarted node knows how far it may have been (see [`ReaderState::local_floor`]).
+    /// Applies committed entries and serves the reads that were waiting for them. Only locally durable
+    /// entries are applied, so after a restart the end of the log bounds what was applied before (see
+    /// [`ReaderState::local_floor`]).
     pub(crate) fn apply_committed(&mut self) {
         let leads = self.role.leader_state().is_some();
         let committed = match self.options.mutant {
@@ -244,7 +245,7 @@ impl Raft {
         let limit = committed.min(self.durable.index());
         while self.last_applied < limit {
             let index = self.last_applied.next();
-            // Only a planted bug leaves a gap between what was applied and what is held.
+            // Only a mutant leaves a gap between the last applied entry and the start of the log.
             let Some(entry) = self.log.get(index) else { break };
             let (payload, version) = (entry.payload.clone(), Version(index.0));
             self.last_applied = index;
@@ -266,7 +267,7 @@ impl Raft {
         self.request_snapshot_if_due();
     }
 
-    /// The planted bug of snapshots: asks for it before the last commands are applied.
+    /// For a mutant: moves the snapshot request ahead of the last `commands` apply effects.
     pub(crate) fn move_last_effect_before_applied(&mut self, commands: usize) {
         let Some(last) = self.out.effects.pop() else {
             return;
@@ -281,7 +282,7 @@ impl Raft {
         self.out.effects.insert(at, last);
     }
 
-    /// Hands out what is to be done.
+    /// Returns the output that has accumulated since the last call.
     pub(crate) fn take_ready(&mut self) -> Ready<Message, Record> {
         if !self.out.records.is_empty() {
             self.out.position += 1;

@@ -1,4 +1,4 @@
-//! The six ways to read (§8, thesis §6.4).
+//! The six read modes (§8, thesis §6.4).
 
 use std::collections::BTreeMap;
 
@@ -15,19 +15,21 @@ use crate::{Mutant, Raft};
 /// How a read is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ReadMode {
-    /// The read takes its place in the log. Linearizable.
+    /// The read is ordered through the log. Linearizable.
     Log,
-    /// The leader notes its commit index and confirms with a round of heartbeats that it still leads.
+    /// The leader records its commit index and confirms its leadership with a round of heartbeats.
     /// Linearizable.
     ReadIndex,
-    /// A follower asks the leader for a read index and waits until it has applied that. Linearizable.
+    /// A follower obtains a read index from the leader and serves the read once it has applied that index.
+    /// Linearizable.
     FollowerReadIndex,
-    /// The leader answers alone while a quorum cannot have elected another. Linearizable as long as clocks drift
-    /// less than the stated bound.
+    /// The leader serves the read locally while it holds a lease, during which no other leader can be
+    /// elected. Linearizable if clock drift stays within the configured bound.
     Lease,
-    /// Whoever believes itself leader answers at once. Stale under a deposed leader.
+    /// A node that believes it is the leader serves the read immediately. A deposed leader returns stale
+    /// data.
     LeaderLocal,
-    /// Any node answers from what it has applied. Arbitrarily stale.
+    /// Any node serves the read from its own state machine. Staleness is unbounded.
     FollowerLocal,
 }
 
@@ -40,45 +42,44 @@ splitbrain_consensus::read_modes! { ReadMode:
     FollowerLocal = "follower-local",
 }
 
-/// A read that waits at the leader.
+/// A read that is pending at the leader.
 #[derive(Debug)]
 pub(crate) struct LeaderRead {
     id: RequestId,
     then: ThenDo,
-    /// What must be applied before it is served; unknown until an entry of this term is committed.
+    /// The read index. It is unknown until an entry of this term is committed.
     index: Option<Index>,
-    /// The round of heartbeats that must be answered first: it began after the read arrived.
+    /// The heartbeat round that a quorum must acknowledge first. It starts after the read arrives.
     round: u64,
 }
 
-/// What a confirmed read index is for.
+/// What to do once a read index is confirmed.
 #[derive(Debug)]
 enum ThenDo {
-    /// Serve the query here.
+    /// Serve the query locally.
     Serve(Vec<u8>),
-    /// Tell a follower, which serves it there.
+    /// Send the read index to the follower that serves the read.
     Tell(NodeId),
 }
 
-/// A read of a client of this node that its leader was asked about.
+/// A local client's read that awaits the leader's response.
 #[derive(Debug)]
 struct AskedLeader {
     id: RequestId,
-    /// The query, where this node is to serve it.
+    /// The query, if this node is to serve it.
     query: Option<Vec<u8>>,
     asked_at: Time,
 }
 
-/// The reads that wait at any node.
+/// The pending reads of a node in any role.
 #[derive(Debug, Default)]
 pub(crate) struct ReaderState {
-    /// Reads of local state are refused until this index is applied. It is where the log ended when this life
-    /// began: as only what is durable is applied, the node cannot have been further in an earlier life, and a
-    /// client never sees it go back.
+    /// Local reads are rejected until this index is applied. It is the last log index at startup. Only
+    /// durable entries are applied, so no earlier incarnation applied more, and local reads stay monotonic.
     pub(crate) local_floor: Index,
-    /// By the index that must be applied first: when it came, and the read.
+    /// Reads with their arrival times, keyed by the index that must be applied first.
     waiting: BTreeMap<Index, Vec<(Time, RequestId, Vec<u8>)>>,
-    /// By the request's number.
+    /// Keyed by the request's sequence number.
     asked: BTreeMap<u64, AskedLeader>,
     next_sweep: Time,
 }
@@ -100,9 +101,9 @@ impl Raft {
         }
     }
 
-    /// Whether clients that read only here have never seen, and will never see, this node go back: all that it
-    /// applied in an earlier life is applied again, and a crash now would lose nothing that is. The latter holds
-    /// for entries anyway; a leader's snapshot is in use before it is on disk.
+    /// Whether a local read is monotonic across restarts: everything that earlier incarnations applied has
+    /// been reapplied, and everything applied would survive a crash. The latter always holds for entries, but
+    /// a snapshot from the leader is installed before it is durable.
     fn may_show_local_state(&self) -> bool {
         let caught_up =
             self.last_applied >= self.reader.local_floor || self.is(Mutant::LocalReadAfterRestart);
@@ -157,7 +158,7 @@ impl Raft {
         }
     }
 
-    /// Lets a read wait for a round of heartbeats that begins now. Reads of one batch share it.
+    /// Queues a read until the next heartbeat round is acknowledged. The reads of one batch share a round.
     fn await_round(&mut self, id: RequestId, then: ThenDo) {
         let knows = self.has_committed_in_own_term() || self.is(Mutant::ReadIndexWithoutOwnTerm);
         let index = knows.then_some(self.commit_index);
@@ -174,8 +175,8 @@ impl Raft {
         });
     }
 
-    /// Gives reads that came before this leader knew what is committed their index, and lets go of those whose
-    /// round is answered.
+    /// Assigns a read index to reads that arrived before the first commit of this term, and releases the
+    /// reads whose round a quorum has acknowledged.
     pub(crate) fn admit_waiting_reads(&mut self) {
         let (knows, commit_index) = (self.has_committed_in_own_term(), self.commit_index);
         let confirmed = match self.is(Mutant::ReadIndexWithoutHeartbeat) {
@@ -215,7 +216,7 @@ impl Raft {
         }
     }
 
-    /// The latest round of heartbeats that a quorum has answered.
+    /// The latest heartbeat round that a quorum has acknowledged.
     fn quorum_round(&self) -> u64 {
         let Some(leader) = self.role.leader_state() else {
             return 0;
@@ -238,7 +239,7 @@ impl Raft {
             .highest_reached_by(self.enough_voters(), answered)
     }
 
-    /// A follower answered a round.
+    /// Handles the acknowledgment of a heartbeat round.
     pub(crate) fn round_answered(&mut self) {
         let answered = self.quorum_round();
         if let Some(leader) = self.role.leader_state_mut() {
@@ -249,7 +250,7 @@ impl Raft {
         self.admit_waiting_reads();
     }
 
-    /// Whether a quorum answered a round that began so recently that none of it can have voted since.
+    /// Whether a quorum acknowledged a round so recent that none of its members can have voted since.
     fn holds_lease(&self) -> bool {
         let Some(leader) = self.role.leader_state() else {
             return false;
@@ -275,7 +276,7 @@ impl Raft {
         }
     }
 
-    /// Serves the reads that waited for what is now applied.
+    /// Serves the waiting reads whose read index has been applied.
     pub(crate) fn serve_applied_reads(&mut self) {
         while let Some(first) = self.reader.waiting.first_entry() {
             if *first.key() > self.last_applied {
@@ -287,7 +288,7 @@ impl Raft {
         }
     }
 
-    /// A follower passed on a read for this node to serve.
+    /// Handles a read that a follower forwarded.
     pub(crate) fn on_forward_read(&mut self, from: NodeId, id: RequestId, mode: ReadMode, query: Vec<u8>) {
         if self.role.leader_state().is_some() {
             self.read_as_leader(id, mode, query);
@@ -303,7 +304,7 @@ impl Raft {
         }
     }
 
-    /// A follower asks for a read index.
+    /// Handles a follower's request for a read index.
     pub(crate) fn on_read_index(&mut self, from: NodeId, id: RequestId) {
         if self.role.leader_state().is_some() {
             self.await_round(id, ThenDo::Tell(from));
@@ -351,7 +352,8 @@ impl Raft {
         }
     }
 
-    /// The read that the leader was asked about, unless it was answered, given up, or is of an earlier life.
+    /// Removes a forwarded read. Returns `None` if it has completed, was aborted, or belongs to an earlier
+    /// incarnation.
     fn take_asked(&mut self, id: RequestId) -> Option<AskedLeader> {
         if self.is_mine(id) {
             self.reader.asked.remove(&id.seq)
@@ -360,8 +362,9 @@ impl Raft {
         }
     }
 
-    /// There is another leader, or none: whom this node asked may never answer, and what others asked of it is
-    /// for its successor. A read has no effect, so it may be refused at any time.
+    /// Aborts pending reads when the leader changes. The former leader may never respond, and reads queued at
+    /// this node as leader must go to its successor. A read has no side effects, so rejecting it is always
+    /// safe.
     pub(crate) fn drop_reads_of_former_leader(&mut self) {
         for asked in std::mem::take(&mut self.reader.asked).into_values() {
             self.refuse(asked.id, Refusal::Unavailable);
@@ -374,7 +377,7 @@ impl Raft {
         }
     }
 
-    /// Gives up reads that have waited too long.
+    /// Aborts reads that have timed out.
     pub(crate) fn sweep_reads(&mut self) {
         let patience = 2 * self.options.election_timeout_us;
         if self.now < self.reader.next_sweep {
@@ -403,7 +406,7 @@ impl Raft {
         }
     }
 
-    /// Tells the client of a read that it gets none; the client of another node is told by that node.
+    /// Rejects a read. A forwarded read is rejected through the node that forwarded it.
     fn give_up(&mut self, id: RequestId) {
         if self.is_mine(id) {
             self.refuse(id, Refusal::Unavailable);

@@ -1,4 +1,4 @@
-//! The roles of a node, and the changes between them.
+//! Node roles and the transitions between them.
 
 use std::collections::BTreeSet;
 
@@ -9,21 +9,21 @@ use crate::leader::LeaderState;
 use crate::message::Term;
 use crate::{Mutant, Raft};
 
-/// What a node is, with what only that role needs.
+/// A node's role, with the state that is specific to it.
 #[derive(Debug)]
 pub(crate) enum RoleState {
-    /// Follows `leader`, or waits to hear of one.
+    /// `leader` is `None` until the node learns who leads the current term.
     Follower { leader: Option<NodeId> },
-    /// Asks for votes.
+    /// Collects votes or pre-votes.
     Candidate(Candidacy),
-    /// Leads its term.
+    /// The leader of the current term.
     Leader(Box<LeaderState>),
 }
 
-/// The votes of a candidate.
+/// The votes that a candidate has received.
 #[derive(Debug)]
 pub(crate) struct Candidacy {
-    /// Whether these are pre-votes, which bind nobody (thesis §9.6).
+    /// Whether this is the pre-vote phase, whose votes are not binding (thesis §9.6).
     pub(crate) pre: bool,
     pub(crate) granted_by: BTreeSet<NodeId>,
 }
@@ -45,7 +45,7 @@ impl RoleState {
 }
 
 impl Raft {
-    /// The role in words that all protocols share.
+    /// The protocol-independent role.
     pub(crate) fn shared_role(&self) -> Role {
         match &self.role {
             RoleState::Leader(_) => Role::Leader,
@@ -57,7 +57,7 @@ impl Raft {
         }
     }
 
-    /// The leader that this node knows of.
+    /// The current leader, if known.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         match &self.role {
             RoleState::Leader(_) => Some(self.id),
@@ -66,7 +66,7 @@ impl Raft {
         }
     }
 
-    /// Follows, in `term`, which may be this node's or a later one (§5.1).
+    /// Becomes a follower in `term`, which is the current term or a later one (§5.1).
     pub(crate) fn become_follower(&mut self, term: Term, leader: Option<NodeId>) {
         assert!(term >= self.term, "a term never goes back");
         if term > self.term {
@@ -93,7 +93,8 @@ impl Raft {
         self.role = RoleState::Follower { leader };
     }
 
-    /// For a mutant: leads again without an election, if this node voted for itself in a term that has entries.
+    /// For a mutant: becomes leader without an election, if this node voted for itself in a term that has
+    /// entries.
     pub(crate) fn resume_leadership(&mut self) {
         if self.voted_for == Some(self.id) && self.log.last().term == self.term {
             self.role = RoleState::Candidate(Candidacy {
@@ -104,7 +105,7 @@ impl Raft {
         }
     }
 
-    /// Leads the term that it was elected in.
+    /// Becomes the leader of the current term after winning its election.
     pub(crate) fn become_leader(&mut self) {
         assert!(
             matches!(self.role, RoleState::Candidate(Candidacy { pre: false, .. })),
@@ -112,7 +113,8 @@ impl Raft {
         );
         self.drop_reads_of_former_leader();
         self.role = RoleState::Leader(Box::new(LeaderState::new(self)));
-        // §8: an entry of its own tells the new leader which entries before it are committed.
+        // §8: committing an entry of its own term lets the new leader determine which earlier entries are
+        // committed.
         if !self.is(Mutant::CommitOlderTerm) && !self.is(Mutant::ReadIndexWithoutOwnTerm) {
             self.append_as_leader(crate::message::Payload::Noop);
         }

@@ -1,4 +1,4 @@
-//! Snapshots: taking them, and receiving the leader's (§7).
+//! Taking snapshots, and installing the leader's (§7).
 
 use splitbrain_consensus::{Effect, NodeId, Version, branches};
 
@@ -7,13 +7,14 @@ use crate::membership::{Membership, MembershipHistory};
 use crate::message::{AppendOutcome, Index, LogPosition, Message, Payload, Snapshot};
 use crate::{Mutant, Raft};
 
-/// The entries that the planted bug leaves out of a snapshot, at most.
+/// The maximum number of entries that the mutant omits from a snapshot.
 const FORGOTTEN_ENTRIES: usize = 8;
 
-/// A leader that waits for a follower takes a snapshot all the same once so many are due: its log must not grow for ever.
+/// A leader defers a snapshot for a lagging follower only up to this multiple of the snapshot threshold,
+/// which bounds its log.
 const PUT_OFF_MAX: u64 = 100;
 
-/// A snapshot of which only the first pieces have arrived.
+/// A partially received snapshot.
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshot {
     last: LogPosition,
@@ -21,14 +22,15 @@ pub(crate) struct IncomingSnapshot {
 }
 
 impl Raft {
-    /// Asks the host for a snapshot once enough has been applied since the last.
+    /// Requests a snapshot from the host once enough entries have been applied since the last one.
     pub(crate) fn request_snapshot_if_due(&mut self) {
         let since = self.last_applied.0.saturating_sub(self.log.snapshot_index().0);
         let threshold = self.options.snapshot_threshold_entries;
         if since < threshold || self.snapshot_requested {
             return;
         }
-        // Its follower would have to begin again, and never end where snapshots are taken faster than they are sent.
+        // A new snapshot would restart the follower's transfer, which would never finish if snapshots were
+        // taken faster than they are sent.
         if self.waits_for_follower() && since < threshold.saturating_mul(PUT_OFF_MAX) {
             return;
         }
@@ -41,7 +43,7 @@ impl Raft {
         }
     }
 
-    /// Whether this node leads, and a follower that still answers is catching up from its snapshot.
+    /// Whether this node is the leader and a responsive follower is catching up from its snapshot.
     fn waits_for_follower(&self) -> bool {
         let followers = self.role.leader_state().into_iter();
         followers
@@ -52,13 +54,13 @@ impl Raft {
             })
     }
 
-    /// The host took the snapshot that it was asked for.
+    /// Stores the snapshot that the host took, and compacts the log.
     pub(crate) fn store_snapshot(&mut self, index: Index, data: Vec<u8>) {
         self.snapshot_requested = false;
         if index <= self.log.snapshot_index() {
-            return; // The leader's was newer.
+            return; // A newer snapshot from the leader is already installed.
         }
-        // Only a planted bug applies what the log no longer holds.
+        // Only a mutant applies entries that are no longer in the log.
         let Some(term) = self.log.term_at(index) else {
             return;
         };
@@ -76,7 +78,7 @@ impl Raft {
         self.rewrite_records();
     }
 
-    /// Takes a piece of the leader's snapshot, and installs it with the last one (figure 13).
+    /// Handles a chunk of the leader's snapshot, and installs the snapshot after the last chunk (figure 13).
     pub(crate) fn on_install_snapshot(&mut self, from: NodeId, piece: SnapshotPiece, round: u64) {
         self.follow(from);
         self.answered_round = self.answered_round.max(round);
@@ -97,7 +99,7 @@ impl Raft {
             });
         }
         let incoming = self.incoming_snapshot.as_mut().expect("just set");
-        // A piece that was repeated or overtaken is answered with where to go on.
+        // The response to a duplicate or out-of-order chunk contains the expected offset.
         let fits = incoming.data.len() as u64 == piece.offset;
         if fits {
             incoming.data.extend_from_slice(&piece.bytes);
@@ -150,10 +152,10 @@ impl Raft {
         }
     }
 
-    /// Starts from a snapshot, of this node's own or of the leader's.
+    /// Restores a snapshot, either during recovery or from the leader.
     pub(crate) fn restore_snapshot(&mut self, snapshot: Snapshot) {
         let (last, membership) = (snapshot.last, snapshot.membership.clone());
-        // A node that starts has no state yet: the planted bug is about a follower's.
+        // The mutant affects only a running follower. A recovering node has no state yet.
         if self.last_applied == Index(0) || !self.is(Mutant::SnapshotNotRestored) {
             let version = Version(last.index.0);
             self.effect(Effect::Restore {
@@ -167,9 +169,10 @@ impl Raft {
             self.memberships.note(entry);
         }
         if self.log.last_index() == last.index {
-            // Until the snapshot is on disk nothing of this log is: the entries there may be others.
+            // No part of this log is durable until the snapshot is, because the entries on disk may conflict
+            // with it.
             self.durable.truncated(Index(1));
-            // What may have been deleted was never applied.
+            // Any entries that were discarded were never applied.
             self.reader.local_floor = self.reader.local_floor.min(last.index);
         }
         self.commit_index = self.commit_index.max(last.index);
@@ -191,7 +194,7 @@ impl Raft {
     }
 }
 
-/// One `InstallSnapshot`, without what every message of a leader has.
+/// The fields of `InstallSnapshot` other than the term and the heartbeat round.
 pub(crate) struct SnapshotPiece {
     pub(crate) last: LogPosition,
     pub(crate) membership: Membership,

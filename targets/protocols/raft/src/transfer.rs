@@ -1,5 +1,5 @@
-//! Leadership transfer (thesis §3.10): the leader stops taking requests, brings its successor's log up to its
-//! own, and asks it to campaign at once.
+//! Leadership transfer (thesis §3.10). The leader stops accepting requests, brings the target's log up to
+//! date, and sends it `TimeoutNow`.
 
 use splitbrain_consensus::{NodeId, Time};
 
@@ -8,11 +8,11 @@ use crate::benchmark::BenchmarkMutant;
 use crate::message::Message;
 use crate::role::RoleState;
 
-/// A transfer under way.
+/// A transfer in progress.
 #[derive(Debug)]
 pub(crate) struct Transfer {
     to: NodeId,
-    /// When the leader gives up and takes requests again.
+    /// When the leader aborts the transfer and accepts requests again.
     pub(crate) deadline: Time,
     pub(crate) asked: bool,
 }
@@ -29,7 +29,7 @@ impl Transfer {
 }
 
 impl Raft {
-    /// Takes up a transfer, if this node leads and `to` is another voter.
+    /// Starts a transfer, if this node is the leader and `to` is another voter.
     pub(crate) fn start_transfer(&mut self, to: NodeId) -> bool {
         let eligible = to != self.id && self.memberships.current().is_voter(to);
         let deadline = self.now.plus_micros(self.options.election_timeout_us);
@@ -48,7 +48,7 @@ impl Raft {
         true
     }
 
-    /// Asks the successor to campaign once its log is complete.
+    /// Sends `TimeoutNow` once the target's log is up to date.
     pub(crate) fn advance_transfer(&mut self) {
         let (term, last) = (self.term, self.log.last_index());
         let keeps_lease = self.has(BenchmarkMutant::LeaseSurvivesTransfer);
@@ -64,14 +64,14 @@ impl Raft {
             .is_some_and(|progress| progress.match_index >= last);
         if complete && !transfer.asked {
             transfer.asked = true;
-            // The request may arrive at any later time, and its campaign heeds no lease.
+            // `TimeoutNow` can be delayed indefinitely, and the election that it triggers ignores the lease.
             leader.lease_revoked = !keeps_lease;
             let to = transfer.to;
             self.send(to, Message::TimeoutNow { term });
         }
     }
 
-    /// The leader of this term wants this node to lead.
+    /// Starts an election at the current leader's request.
     pub(crate) fn on_timeout_now(&mut self) {
         let follows = matches!(self.role, RoleState::Follower { .. });
         if follows && self.memberships.current().is_voter(self.id) {
