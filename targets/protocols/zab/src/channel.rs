@@ -1,9 +1,10 @@
-//! The FIFO channel between a learner and its leader. ZAB assumes what ZooKeeper gets from TCP: what one side sends
-//! arrives in order and without a gap, or the connection is over (DSN paper, §II). The network of the contract loses,
-//! repeats and reorders, so the channel numbers its packets, acknowledges and repeats them.
+//! The FIFO channel between a learner and its leader. ZAB assumes the guarantees that ZooKeeper gets from
+//! TCP: packets arrive in order and without gaps until the connection closes (DSN paper, §II). The host's
+//! network drops, duplicates and reorders messages, so the channel adds sequence numbers, acknowledgments and
+//! retransmission.
 //!
-//! Both sides name a connection: one number could not tell a leader's second life of a connection, opened by a
-//! repeated opening frame, from the first. A frame of any other connection is not looked at.
+//! Both ends contribute to a connection's ID. Otherwise, a connection that a duplicate opening frame reopens
+//! at the leader would be indistinguishable from the original. Frames of other connections are not processed.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,48 +13,48 @@ use splitbrain_consensus::{Incarnation, Time};
 
 use crate::message::{Packet, Txn};
 
-/// How many packets may be on their way without an acknowledgement.
+/// The maximum number of unacknowledged packets in flight.
 const WINDOW_PACKETS: usize = 512;
-/// How many may wait for their turn. A peer that is further behind has lost its connection.
+/// The maximum length of the send queue. A peer that falls further behind is disconnected.
 const QUEUE_PACKETS_MAX: usize = 1 << 17;
-/// A frame is closed at so many packets, or at about so many bytes.
+/// The limits of a frame, in packets and in approximate bytes.
 const FRAME_PACKETS_MAX: usize = 128;
 const FRAME_BYTES_MAX: usize = 128 * 1024;
-/// So many packets are acknowledged without waiting for something to send along.
+/// After this many packets, an acknowledgment is sent without waiting to piggyback on data.
 const UNACKNOWLEDGED_MAX: u64 = 64;
-/// The time until packets are repeated doubles so often at most.
+/// The maximum number of times that the retransmission timeout doubles.
 const BACKOFF_MAX: u32 = 2;
 
-/// One side's number of a connection: never used twice by the same server.
+/// One end's part of a connection ID. A server never reuses one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Number {
-    /// The life of the server.
+    /// The server's incarnation.
     pub incarnation: Incarnation,
-    /// Counts up within that life.
+    /// A counter within that incarnation.
     pub count: u64,
 }
 
-/// The name of a connection.
+/// A connection ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Connection {
-    /// Chosen by the learner, which opens it.
+    /// Chosen by the learner, which opens the connection.
     pub learner: Number,
-    /// Chosen by the leader; none in what the learner sends before it knows.
+    /// Chosen by the leader. `None` until the learner has received a frame from it.
     pub leader: Option<Number>,
 }
 
-/// Packets of a connection, and what its sender has received.
+/// A batch of packets on a connection, with a cumulative acknowledgment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Frame {
     /// The connection.
     pub connection: Connection,
-    /// Whether the leader sends it.
+    /// Whether the sender is the leader.
     pub by_leader: bool,
-    /// The number of the first packet, from 1.
+    /// The sequence number of the first packet. Numbering starts at 1.
     pub first: u64,
-    /// Packets with consecutive numbers.
+    /// Packets with consecutive sequence numbers.
     pub packets: Vec<Packet>,
-    /// All packets up to this number have arrived at the sender.
+    /// The sender has received all packets up to this sequence number.
     pub received: u64,
 }
 
@@ -63,18 +64,18 @@ pub(crate) struct Channel {
     connection: Connection,
     by_leader: bool,
     repeat_after_us: u64,
-    /// Packets that are not acknowledged; the first has the number `acked + 1`.
+    /// Unacknowledged packets. The first has sequence number `acked + 1`.
     outgoing: VecDeque<Packet>,
     acked: u64,
-    /// How many of `outgoing` have left at least once.
+    /// The number of packets in `outgoing` that have been sent at least once.
     on_their_way: usize,
     repeat_at: Time,
     backoff: u32,
-    /// All packets up to this number have arrived.
+    /// All packets up to this sequence number have been received.
     received: u64,
-    /// Packets that overtook others, by number.
+    /// Packets that arrived out of order, by sequence number.
     early: BTreeMap<u64, Packet>,
-    /// How many arrived since the last acknowledgement, and when that is due at the latest.
+    /// The number of packets received since the last acknowledgment, and the deadline for the next one.
     unacknowledged: u64,
     acknowledge_at: Time,
 }
@@ -101,7 +102,7 @@ impl Channel {
         self.connection
     }
 
-    /// Whether the name is this connection's. The learner does not know the leader's number at first.
+    /// Whether the ID identifies this connection. The learner does not know the leader's part at first.
     pub(crate) fn is(&self, name: Connection) -> bool {
         let opening = self.by_leader && name.leader.is_none();
         let opened = !self.by_leader && self.connection.leader.is_none();
@@ -109,12 +110,12 @@ impl Channel {
             && (opening || opened || self.connection.leader == name.leader)
     }
 
-    /// Whether the other end has said anything.
+    /// Whether any packet has been received.
     pub(crate) fn has_received(&self) -> bool {
         self.received > 0
     }
 
-    /// Whether more waits than a live connection would let wait.
+    /// Whether the send queue has exceeded its limit.
     pub(crate) fn is_overfull(&self) -> bool {
         self.outgoing.len() > QUEUE_PACKETS_MAX
     }
@@ -123,7 +124,7 @@ impl Channel {
         self.outgoing.push_back(packet);
     }
 
-    /// Takes a frame of this connection, and returns the packets whose turn has come.
+    /// Handles a frame of this connection, and returns the packets that can now be delivered in order.
     pub(crate) fn receive(&mut self, frame: Frame, now: Time) -> Vec<Packet> {
         debug_assert!(self.is(frame.connection), "the caller looks at the name first");
         if !self.by_leader {
@@ -133,7 +134,7 @@ impl Channel {
         let mut ready = Vec::new();
         for (packet, number) in frame.packets.into_iter().zip(frame.first..) {
             if number <= self.received {
-                // Its acknowledgement was lost, perhaps.
+                // A duplicate. The acknowledgment may have been lost, so resend it immediately.
                 self.unacknowledged = UNACKNOWLEDGED_MAX;
             } else if number == self.received + 1 && self.early.is_empty() {
                 self.received = number;
@@ -168,7 +169,7 @@ impl Channel {
         self.repeat_at = now.plus_micros(self.repeat_after_us);
     }
 
-    /// What is to leave now.
+    /// The frames to send now.
     pub(crate) fn frames(&mut self, now: Time) -> Vec<Frame> {
         let mut frames = Vec::new();
         let window = self.outgoing.len().min(WINDOW_PACKETS);
@@ -222,7 +223,7 @@ impl Channel {
         }
     }
 
-    /// When there is something to send again, or to acknowledge, at the latest.
+    /// The time of the next retransmission or delayed acknowledgment.
     pub(crate) fn deadline(&self) -> Option<Time> {
         let repeat = (self.on_their_way > 0).then_some(self.repeat_at);
         let acknowledge = (self.unacknowledged > 0).then_some(self.acknowledge_at);
@@ -230,7 +231,7 @@ impl Channel {
     }
 }
 
-/// The size of a packet, but for what all have.
+/// The approximate size of a packet, excluding fixed overhead.
 fn approximate_bytes(packet: &Packet) -> usize {
     match packet {
         Packet::Snap { piece, .. } => piece.len(),
@@ -275,7 +276,7 @@ mod tests {
         Packet::Ack { zxid: Zxid(value) }
     }
 
-    /// What befalls a frame.
+    /// What the network does with a frame.
     #[derive(Clone, Copy, Debug)]
     enum Fate {
         Lost,
@@ -294,7 +295,8 @@ mod tests {
         prop::collection::vec(fate, 0..400)
     }
 
-    /// Lets both ends talk for so many rounds, and returns what arrived at the first and at the second.
+    /// Exchanges frames for `rounds` rounds, and returns the packets delivered to the learner and to the
+    /// leader.
     fn talk(learner: &mut Channel, leader: &mut Channel, fates: &[Fate], rounds: u64) -> [Vec<Packet>; 2] {
         let ends = [learner, leader];
         let mut arrived = [Vec::new(), Vec::new()];
@@ -312,7 +314,7 @@ mod tests {
                         Fate::OnTime => frames.push(frame),
                     }
                 }
-                // The latest first: they overtake each other.
+                // Deliver in reverse order, to test reordering.
                 for frame in frames.into_iter().rev() {
                     if ends[1 - from].is(frame.connection) {
                         arrived[1 - from].extend(ends[1 - from].receive(frame, now));

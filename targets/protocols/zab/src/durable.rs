@@ -1,14 +1,14 @@
-//! What has reached the disk. Records are handed out in numbered batches, and the host tells when a batch is
-//! persisted; until then nothing that vouches for its content is said.
+//! Tracks what is on stable storage. Records go to the host in numbered batches, and the host reports when
+//! each is persisted. A packet that depends on a batch must not be sent before then.
 
 use std::collections::VecDeque;
 
 use crate::message::{Epoch, Zxid};
 
-/// What a server holds, in memory or on disk.
+/// A summary of a server's persistent state, in memory or on disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Marks {
-    /// The end of the log.
+    /// The last zxid in the log.
     pub(crate) last: Zxid,
     pub(crate) accepted_epoch: Epoch,
     pub(crate) current_epoch: Epoch,
@@ -17,18 +17,17 @@ pub(crate) struct Marks {
 #[derive(Debug, Default)]
 pub(crate) struct Durable {
     marks: Marks,
-    /// The batches on their way: position, and what is on disk after it.
+    /// The batches being written: each one's position, and the state on disk once it is persisted.
     on_their_way: VecDeque<(u64, Marks)>,
 }
 
 impl Durable {
-    /// What is known to be on disk.
+    /// The state that is known to be durable.
     pub(crate) fn marks(&self) -> Marks {
         self.marks
     }
 
-    /// Everything read back from disk is on it. (Also the planted bug: what is not counts as durable, although nobody
-    /// has said so.)
+    /// Marks the recovered state as durable. A mutant also calls this for state that the host has not synced.
     pub(crate) fn set(&mut self, marks: Marks) {
         self.marks = marks;
     }
@@ -37,14 +36,14 @@ impl Durable {
         self.on_their_way.push_back((position, marks));
     }
 
-    /// All batches up to `position` are on disk.
+    /// Records that all batches up to `position` are durable.
     pub(crate) fn persisted(&mut self, position: u64) {
         while let Some((_, marks)) = self.on_their_way.pop_front_if(|(batch, _)| *batch <= position) {
             self.marks = marks;
         }
     }
 
-    /// The log was replaced by another: what was written of it so far vouches for nothing of the new one.
+    /// Records that the log was replaced. Earlier batches make no part of the new log durable.
     pub(crate) fn log_replaced(&mut self) {
         self.marks.last = Zxid(0);
         for (_, marks) in &mut self.on_their_way {

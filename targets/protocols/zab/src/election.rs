@@ -1,5 +1,6 @@
-//! Fast leader election (Medeiros 2012, §3.2 and algorithm 4; ZooKeeper's `FastLeaderElection`): who knows the latest
-//! history of a quorum is to lead. What it finds is only a good guess: safety rests on discovery.
+//! Fast leader election (Medeiros 2012, §3.2 and algorithm 4; ZooKeeper's `FastLeaderElection`). It aims to
+//! elect the server with the most recent history in a quorum. The result is only a heuristic, and safety
+//! depends on discovery.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +11,17 @@ use crate::message::{Epoch, Message, Notification, ServerState, Vote};
 use crate::mutants::Mutant;
 use crate::state::State;
 
-/// The wait between two notifications doubles so often at most.
+/// The maximum number of times that the notification interval doubles.
 const BACKOFF_MAX: u32 = 2;
 
-/// What only a server that looks for a leader keeps.
+/// Volatile state during leader election.
 #[derive(Debug)]
 pub(crate) struct Looking {
-    /// The votes of this round of elections.
+    /// The votes of the current election round.
     recvset: BTreeMap<NodeId, Vote>,
-    /// What servers said that follow or lead, whatever their round.
+    /// The votes of servers that are already following or leading, from any round.
     outofelection: BTreeMap<NodeId, (Vote, ServerState)>,
-    /// When a quorum for this server's vote has stood for long enough; none while there is no quorum.
+    /// When the wait for a better vote ends. `None` while no quorum agrees with this server's vote.
     finalize_at: Option<Time>,
     resend_at: Time,
     backoff: u32,
@@ -43,7 +44,7 @@ impl Looking {
     }
 }
 
-/// Whether `new` beats `old`: by the later epoch, then by the longer log, then by the greater number.
+/// Whether `new` supersedes `old`. Compares the epoch, then the zxid, then the server ID.
 fn is_better(new: &Vote, old: &Vote, mutant: bool) -> bool {
     let rank = |vote: &Vote| (vote.peer_epoch, vote.zxid, vote.leader);
     if mutant {
@@ -73,12 +74,12 @@ impl Zab {
         })
     }
 
-    /// Starts a round: votes for itself, and tells everybody.
+    /// Starts an election round by voting for this server.
     pub(crate) fn begin_election(&mut self) {
         self.cast_vote(self.vote);
     }
 
-    /// Votes for `vote`, and tells everybody.
+    /// Adopts `vote` and notifies the other voters.
     fn cast_vote(&mut self, vote: Vote) {
         self.vote = vote;
         let (id, voter) = (self.id, !self.is_observer());
@@ -107,7 +108,8 @@ impl Zab {
         }
     }
 
-    /// Starts the wait for a better vote, if a quorum agrees with this server's; anew, if that has `changed`.
+    /// Starts the wait for a better vote if a quorum agrees with this server's vote. Restarts it if the vote
+    /// has `changed`.
     fn await_better_vote(&mut self, changed: bool) {
         let State::Looking(looking) = &self.state else {
             return;
@@ -125,7 +127,7 @@ impl Zab {
         };
     }
 
-    /// Time passed for a server that looks for a leader.
+    /// Handles the election timers.
     pub(crate) fn looking_tick(&mut self) {
         let State::Looking(looking) = &self.state else {
             return;
@@ -146,7 +148,8 @@ impl Zab {
         }
     }
 
-    /// Once synchronized, the vote that is told to others names the new epoch, so that they agree.
+    /// Puts the new epoch in the vote that this server reports after synchronization, so that the votes of
+    /// the ensemble match.
     pub(crate) fn update_vote(&mut self, epoch: Epoch) {
         self.vote.peer_epoch = epoch;
     }
@@ -163,15 +166,15 @@ impl Zab {
         match n.state {
             ServerState::Looking if from_voter && !self.is_observer() => self.on_vote(from, n),
             ServerState::Following | ServerState::Leading if from_voter => self.on_settled_vote(from, n),
-            // An observer has no vote.
+            // Observers do not vote.
             _ => {}
         }
     }
 
-    /// The vote of a server that looks for a leader, too.
+    /// Handles the vote of another looking server.
     fn on_vote(&mut self, from: NodeId, n: Notification) {
         if n.election_epoch < self.election_epoch {
-            // It does not know of this round.
+            // The sender is in an earlier round, so notify it of this one.
             let answer = self.notification();
             self.send(from, answer);
             return;
@@ -196,7 +199,8 @@ impl Zab {
         }
     }
 
-    /// The vote of a server that follows or leads: joins its leader, if a quorum follows it and it says so itself.
+    /// Handles the vote of a server that is following or leading. Joins that leader if a quorum follows it
+    /// and it reports that it is leading.
     fn on_settled_vote(&mut self, from: NodeId, n: Notification) {
         let same_round = n.election_epoch == self.election_epoch;
         let State::Looking(looking) = &mut self.state else {
@@ -215,7 +219,7 @@ impl Zab {
             None => leader == self.id && same_round,
         };
         let in_round = |id| looking.recvset.get(&id) == Some(&n.vote);
-        // Rounds and zxids of settled servers differ with the moment at which each joined.
+        // Ignore rounds and zxids, which depend on when each server joined the leader.
         let settled = |id| {
             let vote = looking.outofelection.get(&id).map(|(vote, _)| vote);
             vote.is_some_and(|vote| vote.leader == leader && vote.peer_epoch == n.vote.peer_epoch)

@@ -1,4 +1,4 @@
-//! What the simulator's invariants see of a ZAB server.
+//! Exposes a ZAB server's state to the simulator's invariants.
 
 use splitbrain_consensus::sim::invariants::digest;
 use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Version, Words};

@@ -1,5 +1,5 @@
-//! The leader's side: discovery, the wait for a synchronized quorum, and broadcast (DSN paper, §IV; Medeiros 2012,
-//! §3.1 and §3.3).
+//! The leader's side of discovery, synchronization and broadcast (DSN paper, §IV; Medeiros 2012, §3.1 and
+//! §3.3).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,71 +12,71 @@ use crate::message::{Epoch, Packet, Payload, Request, Txn, Zxid};
 use crate::mutants::Mutant;
 use crate::state::State;
 
-/// What a leader does at the moment.
+/// The leader's protocol phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
-    /// Looks for an epoch that a quorum accepts.
+    /// Getting a quorum to accept a new epoch.
     Discovery,
-    /// Brings a quorum to its own history.
+    /// Replicating the leader's history to a quorum.
     Synchronization,
-    /// Established: orders transactions.
+    /// Established, and proposing transactions.
     Broadcast,
 }
 
-/// What only a leader keeps.
+/// Volatile state on the leader.
 #[derive(Debug)]
 pub(crate) struct Leading {
     pub(crate) phase: Phase,
     since: Time,
     next_ping: Time,
-    /// The epoch to be, once a quorum has said what it accepted.
+    /// The new epoch, chosen once a quorum has reported its accepted epochs.
     epoch: Option<Epoch>,
-    /// What those that connected had accepted.
+    /// The accepted epoch that each server reported.
     accepted: BTreeMap<NodeId, Epoch>,
-    /// Who has accepted `epoch`.
+    /// The servers that have acknowledged `epoch`.
     epoch_acked: BTreeSet<NodeId>,
-    /// Who has taken over this leader's history.
+    /// The servers that have acknowledged `NewLeader`.
     new_leader_acked: BTreeSet<NodeId>,
     pub(crate) learners: BTreeMap<NodeId, LearnerHandler>,
     /// The counter of the last transaction of this epoch.
     counter: u32,
-    /// Syncs that wait for a proposal to be committed, in order: who asked, and what.
+    /// Pending `sync` requests in arrival order, each with the proposal that must commit first.
     pub(crate) pending_syncs: VecDeque<(Zxid, RequestId)>,
-    /// Who are to be the observers, while that is not committed.
+    /// The proposed observers, until the change is committed.
     pub(crate) observers_proposed: Option<Vec<NodeId>>,
 }
 
-/// What a leader knows of a learner, for as long as their connection lasts.
+/// The leader's state for one learner connection.
 #[derive(Debug)]
 pub(crate) struct LearnerHandler {
     pub(crate) channel: Channel,
     pub(crate) heard_at: Time,
     pub(crate) stage: HandlerStage,
-    /// Whether it is sent proposals, and not only what is committed.
+    /// Whether the learner receives proposals, rather than only committed transactions.
     pub(crate) gets_proposals: bool,
-    /// The position of the last transaction that was sent.
+    /// The position of the last transaction sent.
     pub(crate) sent: u64,
-    /// Everything up to here is durable in its log, which is this leader's.
+    /// The learner's log is durable and matches the leader's up to this zxid.
     acked: Zxid,
     /// Only with a mutant: the first proposal of its `Diff` that was not committed when it was sent.
     pub(crate) outstanding: Option<Zxid>,
     told_commit: Zxid,
 }
 
-/// How far a learner has come.
+/// A learner's progress through the phases, as seen by the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HandlerStage {
-    /// Connected.
+    /// The connection is open.
     Connected,
-    /// Was told the epoch.
+    /// `LeaderInfo` was sent.
     EpochSent,
-    /// Has accepted it; its log ends here.
+    /// `AckEpoch` was received, with the learner's last zxid.
     EpochAcked { last_zxid: Zxid },
-    /// Was sent the history up to here.
+    /// The history up to `last` was sent, followed by `NewLeader`.
     HistorySent { last: Zxid },
-    /// Has it.
+    /// `NewLeader` was acknowledged.
     HistoryAcked,
-    /// Serves.
+    /// `UpToDate` was sent.
     UpToDate,
 }
 
@@ -114,8 +114,8 @@ impl Zab {
         }
     }
 
-    /// A learner opens a connection, in place of an earlier one perhaps. A server that does not belong to the ensemble gets
-    /// no answer: one that refused it would be asked again at once.
+    /// Accepts a learner's connection, replacing any earlier one. A server outside the ensemble is ignored,
+    /// because it would reconnect immediately after a reset.
     pub(crate) fn accept_connection(&mut self, from: NodeId, opening: Connection) {
         if !self.is_member(from) {
             return;
@@ -159,8 +159,8 @@ impl Zab {
         self.advance_leading();
     }
 
-    /// A learner tells what it has accepted. Once it is later than this leader's own epoch it could never join, and
-    /// only a new epoch helps; the papers leave that open.
+    /// Handles `FollowerInfo` or `ObserverInfo`. A learner that has accepted a later epoch than this leader's
+    /// can join only in a new epoch, so the leader steps down. The papers do not cover this case.
     fn on_info(&mut self, from: NodeId, accepted_epoch: Epoch) {
         self.heard_epoch = self.heard_epoch.max(accepted_epoch);
         let keeps_epoch = self.has(BenchmarkMutant::LaterEpochLockedOut);
@@ -173,9 +173,9 @@ impl Zab {
         }
     }
 
-    /// A learner has accepted the epoch. None whose history is more recent may be among the quorum that this leader's
-    /// history becomes the common one by (Medeiros 2012, algorithm 1, line 7; ZooKeeper's "follower is ahead of the
-    /// leader").
+    /// Handles `AckEpoch`. The leader's history becomes the epoch's initial history, so no follower in the
+    /// quorum may have a more recent one (Medeiros 2012, algorithm 1, line 7; ZooKeeper's "follower is ahead
+    /// of the leader").
     fn on_ack_epoch(&mut self, from: NodeId, current_epoch: Option<Epoch>, last_zxid: Zxid) {
         let own = (self.current_epoch, self.log.last());
         let (voter, trusting) = (self.members.contains(&from), self.is(Mutant::VotesByMyid));
@@ -211,7 +211,7 @@ impl Zab {
         }
     }
 
-    /// Does what the state of things allows: called whenever a learner has said something, or the disk has.
+    /// Takes every step that is now enabled. Called after each packet from a learner and each disk sync.
     pub(crate) fn advance_leading(&mut self) {
         self.choose_epoch();
         self.tell_epoch();
@@ -222,7 +222,7 @@ impl Zab {
         self.commit_what_a_quorum_has();
     }
 
-    /// An epoch above all that a quorum has accepted (Medeiros 2012, algorithm 1, line 3).
+    /// Chooses an epoch higher than any that a quorum has accepted (Medeiros 2012, algorithm 1, line 3).
     fn choose_epoch(&mut self) {
         let State::Leading(leading) = &self.state else {
             return;
@@ -238,7 +238,7 @@ impl Zab {
         }
     }
 
-    /// Once the leader's own promise is durable, it counts, and the others may follow.
+    /// Once the leader's own accepted epoch is durable, counts it toward the quorum and sends `LeaderInfo`.
     fn tell_epoch(&mut self) {
         let (id, accepted) = (self.id, self.durable.marks().accepted_epoch);
         let Some(leading) = self.leading() else { return };
@@ -254,7 +254,8 @@ impl Zab {
         }
     }
 
-    /// A quorum heeds no earlier leader any more: what this one has logged is the history of its epoch.
+    /// Ends discovery once a quorum has acknowledged the epoch. The leader's log becomes the epoch's initial
+    /// history.
     fn begin_synchronization(&mut self) {
         let State::Leading(leading) = &self.state else {
             return;
@@ -270,8 +271,8 @@ impl Zab {
         }
     }
 
-    /// Established once a quorum has taken over the leader's history: with that it is committed (DSN paper, phase 2,
-    /// step l.2.2).
+    /// Establishes the leader and commits its history once a quorum has acknowledged `NewLeader` (DSN paper,
+    /// phase 2, step l.2.2).
     fn establish(&mut self) {
         let (id, durable, last) = (self.id, self.durable.marks(), self.log.last());
         let alone = self.is(Mutant::ServesBeforeSynchronized);
@@ -295,8 +296,8 @@ impl Zab {
         self.commit(last);
     }
 
-    /// Learners that have the history of an established leader may serve. What is committed goes before that word: an
-    /// observer is told of no commit whose transaction is still to come.
+    /// Sends `UpToDate` to synchronized learners once the leader is established. Committed transactions are
+    /// sent first, so that an observer never learns of a commit before it has the transaction.
     fn admit_learners(&mut self) {
         let committed = self.committed;
         let Some(leading) = self.leading() else { return };
@@ -315,8 +316,8 @@ impl Zab {
         }
     }
 
-    /// Gives a transaction the next zxid, and logs it (DSN paper, phase 3, step l.3.1). It leaves with the next
-    /// `ready`.
+    /// Assigns the next zxid to a transaction and logs it (DSN paper, phase 3, step l.3.1). The next `ready`
+    /// sends the proposal.
     pub(crate) fn broadcast(&mut self, payload: Payload) {
         let counter_max = self.options.counter_max;
         let (id, epoch) = (payload.id(), self.current_epoch);
@@ -325,7 +326,7 @@ impl Zab {
             return;
         }
         if leading.counter >= counter_max {
-            // ZooKeeper's `XidRolloverException`: only another epoch has zxids left.
+            // As with ZooKeeper's `XidRolloverException`, an exhausted counter forces a new epoch.
             if self.is_mine(id) {
                 self.requests.close(id);
                 self.refuse(id, Refusal::Unavailable);
@@ -338,7 +339,7 @@ impl Zab {
         self.append(Txn { zxid, payload });
     }
 
-    /// What a quorum has logged is committed, in order (DSN paper, phase 3, step l.3.2).
+    /// Commits the proposals that a quorum has logged, in zxid order (DSN paper, phase 3, step l.3.2).
     pub(crate) fn commit_what_a_quorum_has(&mut self) {
         let State::Leading(leading) = &self.state else {
             return;
@@ -346,8 +347,9 @@ impl Zab {
         if leading.phase != Phase::Broadcast {
             return;
         }
-        // A quorum of followers could commit what is not yet on the leader's own disk. Here it must be: what is
-        // committed is then applied at the leader before anybody else can show it.
+        // A quorum of followers could commit a proposal that the leader has not yet persisted. Here the
+        // leader must have persisted it, so that it applies the transaction before any other server can
+        // expose it.
         let own = self.durable.marks().last;
         let acked = |id| match leading.learners.get(&id) {
             _ if id == self.id => own,
@@ -368,7 +370,7 @@ impl Zab {
         self.answer_syncs();
     }
 
-    /// Time passed for a leader.
+    /// Pings learners, drops unresponsive ones, and steps down if there is no quorum.
     pub(crate) fn leader_tick(&mut self) {
         let (now, half_tick_us) = (self.now, self.options.tick_us / 2);
         let limit_us = self.options.sync_limit_us();
@@ -403,7 +405,7 @@ impl Zab {
         }
     }
 
-    /// Lets every learner's channel have what it lacks: proposals, then what became of them.
+    /// Queues for each learner the transactions that it lacks, followed by the latest commit.
     pub(crate) fn feed_learners(&mut self) {
         let (last, committed) = (self.log.last_position(), self.log.position_of(self.committed));
         let State::Leading(leading) = &mut self.state else {

@@ -1,4 +1,4 @@
-//! The learner's side: a follower, or an observer (DSN paper, §IV; Medeiros 2012, §3.1 and §3.3).
+//! The follower's and observer's side of the protocol (DSN paper, §IV; Medeiros 2012, §3.1 and §3.3).
 
 use splitbrain_consensus::{CatchUp, NodeId, Time, branches};
 
@@ -9,7 +9,7 @@ use crate::message::{Epoch, Observers, Packet, Snapshot, Txn, Zxid};
 use crate::mutants::Mutant;
 use crate::state::State;
 
-/// What only a learner keeps.
+/// Volatile state on a learner.
 #[derive(Debug)]
 pub(crate) struct Learner {
     pub(crate) leader: NodeId,
@@ -17,31 +17,31 @@ pub(crate) struct Learner {
     pub(crate) heard_at: Time,
     since: Time,
     pub(crate) stage: Stage,
-    /// The last proposal that was acknowledged.
+    /// The last acknowledged proposal.
     acked: Zxid,
 }
 
-/// How far a learner has come with its leader.
+/// A learner's progress through the phases.
 #[derive(Debug)]
 pub(crate) enum Stage {
-    /// Discovery: waits to hear of the leader's epoch.
+    /// Discovery: waiting for `LeaderInfo`.
     Discovery,
-    /// Discovery: waits until the promise is durable. `counts` is false if it was given before.
+    /// Discovery: persisting the accepted epoch. `counts` is false if the learner had already accepted it.
     AcceptingEpoch { epoch: Epoch, counts: bool },
-    /// Synchronization: gathers the leader's history.
+    /// Synchronization: receiving the leader's history.
     Synchronization(Incoming),
-    /// Synchronization: waits until that history, up to `last`, is durable.
+    /// Synchronization: persisting that history, up to `last`.
     TakingOver { epoch: Epoch, last: Zxid },
-    /// Synchronization: waits until a quorum has it.
+    /// Synchronization: waiting for `UpToDate`.
     Synchronized,
-    /// Broadcast.
+    /// Broadcast: serving clients.
     Broadcast,
 }
 
-/// A leader's history on its way.
+/// The leader's history, buffered until `NewLeader`.
 #[derive(Debug, Default)]
 pub(crate) struct Incoming {
-    /// What to keep of the own log, where that is not all.
+    /// The zxid after which to truncate the local log, if the leader sent `Trunc`.
     keep: Option<Zxid>,
     snapshot: Option<Snapshot>,
     txns: Vec<Txn>,
@@ -65,7 +65,7 @@ impl Learner {
         }
     }
 
-    /// What its leader is bringing it.
+    /// The kind of synchronization in progress.
     pub(crate) fn catch_up(&self) -> CatchUp {
         match &self.stage {
             Stage::Synchronization(incoming) if incoming.snapshot.is_some() => CatchUp::Snapshot,
@@ -87,21 +87,22 @@ impl Zab {
         }
     }
 
-    /// Sends the leader a packet.
+    /// Sends a packet to the leader.
     pub(crate) fn tell_leader(&mut self, packet: Packet) {
         if let Some(learner) = self.learner() {
             learner.channel.send(packet);
         }
     }
 
-    /// When a learner loses patience.
+    /// When the learner times out and returns to leader election.
     pub(crate) fn learner_deadline(&self, learner: &Learner) -> Time {
         let mut silence = learner.heard_at.plus_micros(self.options.learner_limit_us());
         if learner.serves() {
             return silence;
         }
         if !learner.channel.has_received() {
-            // It may not know yet that it was elected: its own wait for a better vote may have begun later.
+            // The leader may not know yet that it was elected, because its `finalizeWait` may have started
+            // later.
             silence = silence.plus_micros(2 * self.options.election_wait_us);
         }
         silence.min(learner.since.plus_micros(self.options.init_limit_us()))
@@ -151,7 +152,7 @@ impl Zab {
             }
             Packet::Ping => self.tell_leader(Packet::Ping),
             Packet::Sync { id } => self.on_synced(id),
-            // A learner's words, which no leader says.
+            // Only learners send these.
             Packet::FollowerInfo { .. }
             | Packet::ObserverInfo { .. }
             | Packet::AckEpoch { .. }
@@ -168,7 +169,8 @@ impl Zab {
         }
     }
 
-    /// Medeiros 2012, algorithm 1, lines 9 to 15: promises to heed nobody of an earlier epoch.
+    /// Accepts the proposed epoch, unless a later one is already accepted (Medeiros 2012, algorithm 1, lines
+    /// 9 to 15).
     fn on_leader_info(&mut self, epoch: Epoch) {
         branches::report("zab/older-epoch-refused", epoch < self.accepted_epoch);
         if epoch < self.accepted_epoch {
@@ -204,7 +206,7 @@ impl Zab {
         }
     }
 
-    /// While it synchronizes, a part of the leader's history; later, a proposal to be logged.
+    /// Buffers a proposal during synchronization, and logs it otherwise.
     fn on_proposal(&mut self, txn: Txn) {
         match self.incoming() {
             Some(incoming) => incoming.txns.push(txn),
@@ -212,7 +214,7 @@ impl Zab {
         }
     }
 
-    /// That was the leader's history: takes it over (DSN paper, phase 2, step f.2.1).
+    /// Adopts the buffered history (DSN paper, phase 2, step f.2.1).
     fn on_new_leader(&mut self, epoch: Epoch) {
         let Some(incoming) = self.incoming() else { return };
         let Incoming { keep, snapshot, txns } = std::mem::take(incoming);
@@ -238,7 +240,7 @@ impl Zab {
         self.commit(zxid);
     }
 
-    /// Says what waited for the disk.
+    /// Sends the acknowledgments that were waiting for a disk sync.
     pub(crate) fn advance_learning(&mut self) {
         let (durable, last_zxid) = (self.durable.marks(), self.claimed_zxid.unwrap_or(self.log.last()));
         if self.has(BenchmarkMutant::SnapBeforeEpoch)
@@ -276,13 +278,13 @@ impl Zab {
             && voter
             && durable.last > learner.acked
         {
-            // One sync of the disk serves many proposals, and so does one answer.
+            // One cumulative acknowledgment covers all proposals in a disk sync.
             learner.acked = durable.last;
             learner.channel.send(Packet::Ack { zxid: durable.last });
         }
     }
 
-    /// Whether this server's log counts.
+    /// Whether this server's acknowledgments count toward the quorum.
     fn has_say(&self) -> bool {
         !self.is_observer() || self.is(Mutant::ObserversCounted)
     }

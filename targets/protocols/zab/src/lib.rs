@@ -1,42 +1,78 @@
-//! ZAB: the atomic broadcast of ZooKeeper, by a primary whose order of transactions everybody keeps.
+//! ZAB, ZooKeeper's atomic broadcast protocol, as a deterministic state machine that performs no I/O.
 //!
-//! Flavio Junqueira, Benjamin Reed and Marco Serafini, *Zab: High-performance broadcast for primary-backup systems*
-//! (DSN 2011), cited here as the DSN paper; and André Medeiros, *ZooKeeper's atomic broadcast protocol: theory and
-//! practice* (2012), which describes what ZooKeeper really does.
+//! "The DSN paper" is Flavio Junqueira, Benjamin Reed and Marco Serafini, *Zab: High-performance broadcast
+//! for primary-backup systems* (DSN 2011). "Medeiros 2012" is André Medeiros, *ZooKeeper's atomic broadcast
+//! protocol: theory and practice*, which describes ZooKeeper's implementation. Packets have ZooKeeper's
+//! names. The host drives a [`Zab`] server through [`splitbrain_consensus::Protocol`].
 //!
-//! A server that knows no leader *looks* for one: fast leader election finds the server with the latest history of
-//! a quorum. In *discovery* that server asks a quorum what epochs they have accepted, and lets them accept a
-//! later one, so that no earlier leader can reach a quorum any more. In *synchronization* it brings the others to its
-//! own history; with a quorum it is *established*, and that history is committed. In *broadcast* it gives each
-//! transaction a zxid of its epoch, proposes it, and commits it when a quorum has logged it. Followers and observers
-//! pass their clients' writes on to it, and answer reads themselves.
+//! # Roles and epochs
 //!
-//! Where ZooKeeper and the papers differ, or are silent, this is what is done here:
-//! - a learner gathers the leader's history and takes it over in one step, together with the epoch, as the DSN paper
-//!   has it; ZooKeeper logs as it receives;
-//! - an `Ack` vouches for everything up to its zxid, and a `Commit` commits everything up to its own: one sync of the
-//!   disk serves many proposals;
-//! - the leader's own log counts like a follower's, and must hold what it commits; only what is durable on a server is
-//!   applied there;
-//! - a restarted server applies its log only when it is up to date with a leader; ZooKeeper loads all of it at once, and
-//!   can do so because it, too, serves nobody until then;
-//! - a leader that hears of a later accepted epoch than its own steps down, since that server could never join it;
-//! - channels are built on a network that loses, repeats and reorders (`channel.rs`); a connection ends by `Reset`, as
-//!   TCP's would, or by silence;
-//! - learners have a limit of their own for that silence ([`Options::learner_limit_ticks`]);
-//! - a snapshot for a learner is the last one taken, not the state of the moment.
+//! A server is *looking*, *leading*, *following* or *observing*. Followers and observers are both *learners*,
+//! but observers do not vote. A leader serves one *epoch*, and identifies each transaction by a *zxid*: the
+//! epoch and a counter. Every server persists its transaction log (its *history*), its *accepted epoch* (the
+//! latest that it has acknowledged) and its *current epoch* (that of the last leader whose history it
+//! adopted).
 //!
-//! What is left out: dynamic reconfiguration of voters (observers come and go, see `membership.rs`); hierarchical and weighted quorums; authentication; session timeouts and
-//! ephemeral state (a session is a client's order of requests and the last zxid that it saw, see
-//! [`splitbrain_consensus::Protocol::admits`]); throttling; reading the transaction log from disk for a `Diff` further
-//! back than what is in memory.
+//! # Phases
 //!
-//! A session's requests are given to the core one at a time, in their order, by the shell. So each client sees its own
-//! writes, and since a server's state only ever moves forward, also across its restarts, never goes back.
+//! 0. **Fast leader election.** Looking servers exchange `Notification`s until a quorum agrees on the server
+//!    with the highest current epoch, last zxid and server ID, compared in that order. Safety does not depend
+//!    on the result.
+//! 1. **Discovery.** Learners send their accepted epochs to the prospective leader (`FollowerInfo`). It
+//!    proposes an epoch above those of a quorum (`LeaderInfo`). Once a quorum has acknowledged it
+//!    (`AckEpoch`), no earlier leader can reach a quorum.
+//! 2. **Synchronization.** The leader sends each learner its history (`Diff`, `Trunc` or `Snap`), followed by
+//!    `NewLeader`. When a quorum has acknowledged that, the leader is *established*, its history is
+//!    committed, and `UpToDate` lets learners serve clients.
+//! 3. **Broadcast.** The leader assigns each transaction a zxid, sends a `Proposal`, and sends `Commit` once
+//!    a quorum has logged it (`Ack`). Observers receive only committed transactions (`Inform`). Learners
+//!    forward writes to the leader and serve reads locally (see [`ReadMode`]).
 //!
-//! The layout: `state.rs` has the states and their changes; `election.rs`, `learner.rs`, `leader.rs` and
-//! `synchronization.rs` the protocol proper; `requests.rs` the clients; `membership.rs` who are the observers; `zab.rs` the state and what all of them use;
-//! `mutants.rs` the planted bugs.
+//! A learner that loses its leader, or a leader that loses its quorum, returns to leader election.
+//!
+//! # Safety properties
+//!
+//! The simulator checks these properties (DSN paper, §III; see [`splitbrain_consensus::sim::invariants`]):
+//!
+//! - **Integrity**: a log contains only transactions that a leader broadcast.
+//! - **Agreement** and **total order**: servers deliver the same transactions, in zxid order.
+//! - **Local primary order**: the transactions of an epoch appear in broadcast order, without gaps.
+//! - **Global primary order**: the transactions of an earlier epoch precede those of a later one.
+//! - Each epoch has at most one established leader, whose history contains every committed transaction.
+//!
+//! The host submits a session's requests one at a time, in order, so each client reads its own writes. Its
+//! reads are also monotonic, because the state that a server exposes never regresses, even across restarts.
+//!
+//! # Deviations from ZooKeeper and the papers
+//!
+//! - A learner buffers the leader's history and persists it atomically with the current epoch, as in the DSN
+//!   paper. ZooKeeper logs transactions as they arrive.
+//! - `Ack` and `Commit` are cumulative, so one disk sync covers many proposals.
+//! - The leader's log counts toward the quorum, and must contain a transaction before it commits. A server
+//!   applies only transactions that are locally durable.
+//! - A restarted server applies its log only once it is synchronized with a leader. ZooKeeper loads the
+//!   entire log at startup, which is safe because it also serves no clients until then.
+//! - A leader steps down if a learner reports an accepted epoch above its own, because that learner could
+//!   never join.
+//! - FIFO channels are built on a network that drops, duplicates and reorders messages, instead of on TCP. A
+//!   connection ends with a `Reset` or a timeout.
+//! - Learners have their own timeout for a silent leader ([`Options::learner_limit_ticks`]).
+//! - `Snap` sends the most recent snapshot, not the current state.
+//!
+//! Not implemented: reconfiguration of voters (observers can be added and removed), hierarchical and weighted
+//! quorums, authentication, throttling, `Diff`s from the on-disk log, session timeouts and ephemeral state. A
+//! session consists only of a client's request order and last seen zxid (see
+//! [`splitbrain_consensus::Protocol::admits`]).
+//!
+//! # Modules
+//!
+//! - `zab`, `state`: server state, shared helpers and state transitions.
+//! - `protocol`, `message`, `channel`: input dispatch, packets and persistent records, and FIFO channels.
+//! - `election`, `leader`, `synchronization`, `learner`: the four phases.
+//! - `log`, `durable`, `snapshot`: the in-memory log, how much of it is on stable storage, and compaction.
+//! - `requests`, `reads`, `membership`: client requests, read modes and reconfiguration of observers.
+//! - `options`, `inspect`: configuration, and the state that the simulator's invariants examine.
+//! - `mutants`, `benchmark`: deliberate bugs that can be enabled at run time.
 
 mod benchmark;
 pub mod channel;

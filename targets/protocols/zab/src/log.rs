@@ -1,9 +1,9 @@
-//! The log in memory: the transactions after a base, and the snapshot that stands for everything up to some
-//! transaction at or after that base. Those between base and snapshot are kept for learners that are only a little
-//! behind: they get a `Diff`.
+//! The in-memory log: the transactions after a base, and a snapshot whose last transaction is at or after the
+//! base. The transactions between the two are retained, so that a learner that lags slightly can receive a
+//! `Diff`.
 //!
-//! A *position* counts transactions from the beginning of history. Zxids have gaps between epochs, positions have
-//! none.
+//! A *position* counts transactions from the start of the history. Zxids have gaps between epochs, but
+//! positions are contiguous.
 
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// The last transaction; that of the base if there is none after it.
+    /// The last zxid, or the base if the log is empty.
     pub(crate) fn last(&self) -> Zxid {
         self.txns.back().map_or(self.base.0, |txn| txn.zxid)
     }
@@ -28,8 +28,7 @@ impl Log {
         self.base.1 + self.txns.len() as u64
     }
 
-    /// The transaction before the first one that is still held: what ZooKeeper calls the minimum committed log, less
-    /// one.
+    /// The transaction before the first retained one, which is ZooKeeper's `minCommittedLog`.
     pub(crate) fn base(&self) -> Zxid {
         self.base.0
     }
@@ -51,12 +50,12 @@ impl Log {
         self.txns.get(usize::try_from(offset).ok()?)
     }
 
-    /// The position of the last transaction up to `zxid`; that of the base if there is none.
+    /// The position of the last transaction at or before `zxid`, or of the base if there is none.
     pub(crate) fn position_of(&self, zxid: Zxid) -> u64 {
         self.base.1 + self.txns.partition_point(|txn| txn.zxid <= zxid) as u64
     }
 
-    /// The zxid at a position that is held, or is the base's.
+    /// The zxid at `position`, if that transaction is retained or is the base.
     pub(crate) fn zxid_at(&self, position: u64) -> Option<Zxid> {
         if position == self.base.1 {
             return Some(self.base.0);
@@ -68,12 +67,13 @@ impl Log {
         self.txns.push_back(txn);
     }
 
-    /// Deletes what comes after `keep`, as far as it is held.
+    /// Deletes the retained transactions after `keep`.
     pub(crate) fn truncate(&mut self, keep: Zxid) {
         while self.txns.pop_back_if(|txn| txn.zxid > keep).is_some() {}
     }
 
-    /// Lets `snapshot` stand for the log up to its last transaction, of which the last `keep` stay.
+    /// Replaces the log up to the snapshot's last transaction with `snapshot`, but retains the last `keep` of
+    /// those transactions.
     pub(crate) fn compact(&mut self, snapshot: Snapshot, keep: u64) {
         let base = snapshot.position.saturating_sub(keep);
         if let Some(zxid) = self.zxid_at(base).filter(|_| base > self.base.1) {
@@ -84,7 +84,7 @@ impl Log {
         self.snapshot = Some(snapshot);
     }
 
-    /// Starts from a snapshot: nothing of the log stays.
+    /// Installs a snapshot and discards the entire log.
     pub(crate) fn install(&mut self, snapshot: Snapshot) {
         self.txns.clear();
         self.base = (snapshot.zxid, snapshot.position);
@@ -110,7 +110,7 @@ mod tests {
         Zxid::new(Epoch(epoch), counter)
     }
 
-    /// 1.1, 1.2, 3.1, 3.2, 3.3 at the positions 1 to 5.
+    /// A log with zxids 1.1, 1.2, 3.1, 3.2 and 3.3 at positions 1 to 5.
     fn log() -> Log {
         let id = RequestId {
             node: NodeId(1),

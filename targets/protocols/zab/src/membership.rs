@@ -1,8 +1,8 @@
-//! Who belongs to the ensemble. The voters are fixed; observers are added and removed by a transaction, as by ZooKeeper's
-//! `reconfig` of servers without a vote, which changes no quorum.
+//! Ensemble membership. The voters are fixed. A transaction adds and removes observers, like a ZooKeeper
+//! `reconfig` that affects only non-voting servers and so changes no quorum.
 //!
-//! Such a membership is in force at a server when it is applied there. A leader then ends the connections of those that
-//! left, and is silent to them: they ask again and again, and serve nobody meanwhile.
+//! A change takes effect on a server when it is applied. The leader then closes its connections to the
+//! removed observers and ignores them. They keep trying to reconnect, and serve no clients.
 
 use splitbrain_consensus::{Members, NodeId, RequestId, Version};
 
@@ -10,13 +10,13 @@ use crate::Zab;
 use crate::message::{Message, Observers, Payload, Zxid};
 
 impl Zab {
-    /// Whether the server belongs to the ensemble, as far as this one knows.
+    /// Whether `id` belongs to the ensemble in this server's configuration.
     pub(crate) fn is_member(&self, id: NodeId) -> bool {
         self.members.contains(&id) || self.observers.ids.contains(&id)
     }
 
-    /// Broadcasts that the observers are those of `members` that have no vote, if this server leads, all voters stay, and
-    /// no other such change is under way.
+    /// Proposes the non-voters in `members` as the new observers. Requires that this server is the leader,
+    /// that `members` contains every voter, and that no other change is in progress.
     pub(crate) fn change_observers(&mut self, members: Vec<NodeId>) -> bool {
         let (voters, observers): (Vec<_>, Vec<_>) =
             members.into_iter().partition(|id| self.members.contains(id));
@@ -26,7 +26,7 @@ impl Zab {
         let id = RequestId {
             node: self.id,
             incarnation: self.incarnation,
-            // No client's request has this number.
+            // No client request has this sequence number.
             seq: 0,
         };
         let serves = self.serves();
@@ -44,7 +44,7 @@ impl Zab {
         }
     }
 
-    /// From the transaction at `zxid` on these are the observers.
+    /// Applies the transaction at `zxid`, which replaces the observers.
     pub(crate) fn take_observers(&mut self, zxid: Zxid, ids: Vec<NodeId>) {
         self.observers = Observers { ids, since: zxid };
         let (members, observers) = (&self.members, &self.observers.ids);
@@ -69,7 +69,7 @@ impl Zab {
         }
     }
 
-    /// The members as this server has applied them.
+    /// The membership as of the last applied transaction.
     pub(crate) fn applied_members(&self) -> Members {
         Members {
             voters: sorted(self.members.clone()),

@@ -1,4 +1,4 @@
-//! What ZAB servers say to each other, and what they keep.
+//! ZAB's messages and persistent records.
 
 use std::fmt;
 
@@ -7,20 +7,21 @@ use splitbrain_consensus::{NodeId, RequestId};
 
 use crate::channel::{Connection, Frame};
 
-/// An epoch: the reign of one leader. At most one leader is established in each.
+/// An epoch number. At most one leader is established in each epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Epoch(pub u32);
 
 impl Epoch {
-    /// The epoch after this one.
+    /// The next epoch.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
 }
 
-/// The identity of a transaction and its place in the total order: the epoch of the leader that broadcast it in the
-/// high 32 bits, its number within that epoch, from 1, in the low ones. 0 comes before every transaction.
+/// A transaction ID, which defines the total order. The high 32 bits are the epoch of the leader that
+/// broadcast the transaction, and the low 32 bits are a counter that starts at 1 in each epoch. 0 precedes
+/// all transactions.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Zxid(pub u64);
 
@@ -31,13 +32,13 @@ impl Zxid {
         Self(u64::from(epoch.0) << 32 | u64::from(counter))
     }
 
-    /// Who broadcast it.
+    /// The epoch in which the transaction was broadcast.
     #[must_use]
     pub fn epoch(self) -> Epoch {
         Epoch(u32::try_from(self.0 >> 32).expect("32 bits"))
     }
 
-    /// Its number within the epoch.
+    /// The transaction's counter within its epoch.
     #[must_use]
     pub fn counter(self) -> u32 {
         u32::try_from(self.0 & 0xffff_ffff).expect("32 bits")
@@ -56,41 +57,41 @@ impl fmt::Debug for Zxid {
     }
 }
 
-/// What a transaction carries.
+/// The content of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
-    /// A command of the state machine.
+    /// A state machine command.
     Command {
-        /// The request that it stems from.
+        /// The originating client request.
         id: RequestId,
-        /// The state machine's own encoding.
+        /// The command, as encoded by the state machine.
         command: Vec<u8>,
     },
-    /// A read that takes its place in the total order (read mode `quorum`). It changes nothing.
+    /// A read that is ordered by atomic broadcast (read mode `quorum`). It does not change the state.
     Read {
-        /// The request that it stems from.
+        /// The originating client request.
         id: RequestId,
-        /// The state machine's own encoding.
+        /// The query, as encoded by the state machine.
         query: Vec<u8>,
     },
-    /// From here on these are the observers.
+    /// Replaces the set of observers.
     Observers {
-        /// A number of the leader's own, which no client's request has.
+        /// An ID that the leader generates. No client request uses it.
         id: RequestId,
-        /// The servers, ascending.
+        /// The observers in ascending order.
         observers: Vec<NodeId>,
     },
 }
 
 impl Payload {
-    /// The request that it stems from.
+    /// The originating request.
     #[must_use]
     pub fn id(&self) -> RequestId {
         let (Self::Command { id, .. } | Self::Read { id, .. } | Self::Observers { id, .. }) = self;
         *id
     }
 
-    /// Its size, but for what all have.
+    /// The size in bytes, excluding fixed overhead.
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Command { command: bytes, .. } | Self::Read { query: bytes, .. } => bytes.len(),
@@ -99,51 +100,52 @@ impl Payload {
     }
 }
 
-/// The members without a vote.
+/// The non-voting members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Observers {
-    /// The servers, ascending.
+    /// The observers in ascending order.
     pub ids: Vec<NodeId>,
-    /// The transaction that made them so; 0 for those of the start.
+    /// The transaction that configured this set, or 0 for the initial set.
     pub since: Zxid,
 }
 
-/// One transaction of the history.
+/// A transaction in the history.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Txn {
-    /// Its identity and place.
+    /// The transaction's ID.
     pub zxid: Zxid,
-    /// What it does.
+    /// The transaction's content.
     pub payload: Payload,
 }
 
-/// The state of the state machine after a transaction, which stands for the history up to there.
+/// A snapshot of the state machine, which replaces the history up to and including `zxid`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// The last transaction that it contains.
+    /// The last included transaction.
     pub zxid: Zxid,
-    /// How many transactions it contains.
+    /// The number of transactions included.
     pub position: u64,
     /// The observers as of `zxid`.
     pub observers: Observers,
-    /// The state machine's own encoding.
+    /// The state, as encoded by the state machine.
     pub data: Vec<u8>,
 }
 
-/// What is persisted. Replayed in order after a restart.
+/// A record in the write-ahead log. Recovery replays the records in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The latest epoch whose leader this server has promised to heed, and no earlier one.
+    /// ZooKeeper's `acceptedEpoch`. The server has promised not to follow the leader of an earlier epoch.
     AcceptedEpoch(Epoch),
-    /// The latest epoch whose leader's history this server has taken over, or leads with its own.
+    /// ZooKeeper's `currentEpoch`: the latest epoch that this server led, or whose leader's history it
+    /// adopted.
     CurrentEpoch(Epoch),
-    /// A proposal that was logged.
+    /// A logged proposal.
     Txn(Txn),
-    /// The end of a synchronization: the history becomes the leader's, and its epoch the current one, in one step.
+    /// The end of synchronization. Atomically adopts the leader's history and sets the current epoch.
     Synchronized {
-        /// What the log holds after this is deleted.
+        /// The log is truncated after this zxid.
         keep: Zxid,
-        /// What follows.
+        /// The transactions to append.
         txns: Vec<Txn>,
         /// The leader's epoch.
         epoch: Epoch,
@@ -152,149 +154,151 @@ pub enum Record {
     Snapshot(Snapshot),
 }
 
-/// What a server is, as notifications tell it.
+/// A server's state, as reported in notifications.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ServerState {
-    /// Looks for a leader.
+    /// In leader election.
     Looking,
-    /// Follows one.
+    /// Following a leader.
     Following,
-    /// Was elected, established or not.
+    /// Elected, but not necessarily established.
     Leading,
-    /// Follows one without a vote.
+    /// Following a leader as a non-voting member.
     Observing,
 }
 
-/// Whom a server wants to lead, and why.
+/// A vote in fast leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
-    /// The server to lead.
+    /// The proposed leader.
     pub leader: NodeId,
-    /// The last zxid in its log.
+    /// The last zxid in the proposed leader's log.
     pub zxid: Zxid,
-    /// Its current epoch.
+    /// The proposed leader's current epoch.
     pub peer_epoch: Epoch,
 }
 
-/// A vote on its way (Medeiros 2012, §3.2). It may be lost: it is sent again for as long as its sender looks for a
-/// leader.
+/// Announces a vote (Medeiros 2012, §3.2). Notifications can be lost, so a looking server resends them
+/// periodically.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notification {
     /// The sender's vote.
     pub vote: Vote,
-    /// The sender's round of elections: the logical clock of votes, which is no epoch.
+    /// The sender's election round, the logical clock of leader election. It is unrelated to [`Epoch`].
     pub election_epoch: u64,
-    /// What the sender is.
+    /// The sender's state.
     pub state: ServerState,
 }
 
-/// What a learner's client asks of the leader.
+/// A client request that a learner forwards to the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    /// Broadcast this.
+    /// Broadcast this payload as a transaction.
     Broadcast(Payload),
-    /// Flush what is committed to this learner (`sync`).
+    /// Flush all committed transactions to this learner (`sync`).
     Sync {
-        /// The request.
+        /// The client request.
         id: RequestId,
     },
 }
 
-/// What a learner and its leader say to each other, in order and without loss for as long as their connection lasts.
+/// A packet between a learner and its leader. Delivery is reliable and in order while their connection lasts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Packet {
-    /// Learner: I follow you. Opens the connection.
+    /// Follower to leader: opens the connection and starts discovery.
     FollowerInfo {
         /// The latest epoch that the learner has accepted.
         accepted_epoch: Epoch,
     },
-    /// The same of an observer, which has no vote.
+    /// Observer to leader: the equivalent of `FollowerInfo`.
     ObserverInfo {
         /// The latest epoch that the learner has accepted.
         accepted_epoch: Epoch,
     },
-    /// Leader: this is to be my epoch (`NEWEPOCH` of the paper).
+    /// Leader to learner: proposes the new epoch (the paper's `NEWEPOCH`).
     LeaderInfo {
-        /// An epoch above all that a quorum has accepted.
+        /// An epoch higher than any that a quorum has accepted.
         epoch: Epoch,
     },
-    /// Learner: I have accepted the epoch, durably.
+    /// Learner to leader: the new epoch is durably accepted.
     AckEpoch {
-        /// The learner's current epoch. None if it had accepted this very epoch before: the answer then does not
-        /// count for a quorum, since it may have been given to another.
+        /// The learner's current epoch, or `None` if it had already accepted the proposed epoch. Such an
+        /// acknowledgment does not count toward the quorum, because the learner may have given it to another
+        /// prospective leader.
         current_epoch: Option<Epoch>,
         /// The last zxid in the learner's log.
         last_zxid: Zxid,
     },
-    /// Leader: your log is a prefix of mine; what is missing follows.
+    /// Leader to learner: the learner's log is a prefix of the leader's. The missing transactions follow.
     Diff {
         /// The last zxid in the leader's log.
         zxid: Zxid,
     },
-    /// Leader: delete what comes after this; what is missing follows.
+    /// Leader to learner: truncate the log after `zxid`. The missing transactions follow.
     Trunc {
-        /// The last transaction of the learner's log that is the leader's, too.
+        /// The last transaction that both logs contain.
         zxid: Zxid,
     },
-    /// Leader: a piece of a snapshot, which replaces your log; what comes after it follows.
+    /// Leader to learner: a chunk of a snapshot that replaces the learner's log. Later transactions follow.
     Snap {
         /// The last transaction in the snapshot.
         zxid: Zxid,
-        /// How many transactions it contains.
+        /// The number of transactions in the snapshot.
         position: u64,
         /// The observers as of `zxid`.
         observers: Observers,
-        /// The next bytes of it.
+        /// The next chunk of the snapshot's data.
         piece: Vec<u8>,
     },
-    /// Leader: log this, and answer when it is durable.
+    /// Leader to learner: a transaction to log, and to acknowledge once it is durable.
     Proposal(Txn),
-    /// Leader: that was my history. Take it over.
+    /// Leader to learner: the history is complete, and the learner must adopt it.
     NewLeader {
         /// The leader's epoch.
         epoch: Epoch,
     },
-    /// Learner: everything up to here is durable in my log. With the counter 0 of the leader's epoch: I have taken
-    /// over your history.
+    /// Learner to leader: the log is durable up to `zxid`. A zxid with the leader's epoch and counter 0
+    /// acknowledges `NewLeader`.
     Ack {
-        /// The last of them.
+        /// The last durable transaction.
         zxid: Zxid,
     },
-    /// Leader: a quorum has my history; you may serve.
+    /// Leader to learner: a quorum is synchronized, so the learner may serve clients.
     UpToDate {
-        /// Everything up to here is committed.
+        /// The last committed transaction.
         zxid: Zxid,
     },
-    /// Leader: everything up to here is committed.
+    /// Leader to follower: all transactions up to `zxid` are committed.
     Commit {
-        /// The last of them.
+        /// The last committed transaction.
         zxid: Zxid,
     },
-    /// Leader, to an observer: this is committed.
+    /// Leader to observer: a committed transaction.
     Inform(Txn),
-    /// Leader: are you there? Learner: I am.
+    /// A heartbeat from the leader, which the learner echoes.
     Ping,
-    /// Learner: a client asks this.
+    /// Learner to leader: a forwarded client request.
     Request(Request),
-    /// Leader: whatever was committed when I saw your `sync` is on its way before this.
+    /// Leader to learner: the response to a `sync`. It follows all transactions that were committed when the
+    /// leader received the `sync`.
     Sync {
         /// The learner's request.
         id: RequestId,
     },
 }
 
-/// A message of the network, which may lose, repeat and reorder it.
+/// A network message. The network can drop, duplicate and reorder messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// A vote.
+    /// A vote in leader election.
     Notification(Notification),
-    /// Packets of a connection.
+    /// Packets on a connection.
     Frame(Frame),
-    /// The connection that you wrote on does not exist here (any more).
+    /// The sender has closed this connection or does not know it, like a TCP reset.
     Reset {
-        /// Which one.
+        /// The connection.
         connection: Connection,
-        /// Whether the sender was, or would be, its leader.
+        /// Whether the sender is the leader's end of the connection.
         by_leader: bool,
     },
 }

@@ -1,38 +1,39 @@
-//! The planted bugs. Each breaks one rule that ZAB's promises rest on, and is chosen at run time. A harness that
-//! misses one of them would miss the same mistake in a real system.
+//! Mutants: deliberate bugs that are enabled at run time. Each violates one rule that ZAB's guarantees depend
+//! on. A harness that misses a mutant would miss the same bug in a real system.
 
 use splitbrain_consensus::{Planted, describe_mutants};
 
-/// A planted bug.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
-    /// The current epoch is forgotten by a restart.
+    /// The current epoch is lost on restart.
     CurrentEpochNotPersisted,
-    /// The accepted epoch is forgotten by a restart.
+    /// The accepted epoch is lost on restart.
     AcceptedEpochNotPersisted,
-    /// A follower keeps what it was told to delete.
+    /// A follower ignores `Trunc`.
     TruncIgnored,
-    /// A leader serves when its own disk alone has its history.
+    /// A leader serves clients before a quorum has acknowledged `NewLeader`.
     ServesBeforeSynchronized,
-    /// The greatest number wins the election, and the leader trusts the election.
+    /// The highest server ID wins the election, and the leader does not check whether a follower is ahead of
+    /// it.
     VotesByMyid,
-    /// The leader commits what it alone has logged.
+    /// The leader commits a proposal as soon as it has logged it locally.
     CommitWithoutQuorum,
-    /// Of two committed transactions the second is applied first.
+    /// Two consecutive committed transactions are applied in reverse order.
     CommitsOutOfOrder,
     /// Proposals are acknowledged before they are synced to disk.
     AckBeforeSync,
-    /// Observers log and acknowledge proposals, and count as voters do.
+    /// Observers log and acknowledge proposals, and count toward the quorum.
     ObserversCounted,
-    /// The first write that a learner lacks is left out of a `Diff`.
+    /// A `Diff` omits the first write that the learner lacks.
     DiffSkipsOne,
-    /// What follows a snapshot is not sent along with it.
+    /// The transactions after a snapshot are not sent with it.
     SnapLosesProposals,
-    /// A `sync` is answered before what is committed was flushed and applied.
+    /// A `sync` returns before the committed transactions have been flushed and applied.
     SyncWithoutFlush,
-    /// A client that saw more elsewhere is let in.
+    /// A server accepts a client that has seen a later zxid than it has applied.
     SessionWithoutZxidCheck,
-    /// The leader applies and answers what it has logged, before a quorum has.
+    /// The leader applies a proposal and responds to the client before a quorum has logged it.
     AnswerBeforeCommit,
     /// A learner persists the new current epoch before the leader's history (ZOOKEEPER-4643).
     EpochBeforeHistory,
@@ -44,7 +45,7 @@ pub enum Mutant {
     SnapNotPersisted,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::CurrentEpochNotPersisted,

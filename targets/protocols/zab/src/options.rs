@@ -4,36 +4,37 @@ use splitbrain_consensus::options::{self, COUNT_MAX, OptionError, Setting};
 
 use crate::mutants::Mutant;
 
-/// Timeouts, limits, and the planted bug. Times are in microseconds of the server's own clock.
+/// Timeouts, limits and the enabled mutant. Times are in microseconds on the server's local clock.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// ZooKeeper's unit of time (`tickTime`). A leader pings twice a tick.
+    /// ZooKeeper's unit of time (`tickTime`). A leader pings twice per tick.
     pub tick_us: u64,
-    /// How many ticks a new leader and its learners may take until a quorum is synchronized, beyond the waits of the
-    /// election.
+    /// The ticks allowed for a new leader to synchronize a quorum (`initLimit`), in addition to the
+    /// election's waits.
     pub init_limit_ticks: u64,
-    /// A leader that has heard from no quorum for so many ticks steps down; a learner not heard from for so long is
-    /// forgotten.
+    /// A leader drops a learner that is silent for this many ticks (`syncLimit`), and steps down if no quorum
+    /// remains.
     pub sync_limit_ticks: u64,
-    /// A learner that has heard nothing from its leader for so many ticks looks for another. ZooKeeper has one limit
-    /// for both sides; but there a leader whose process dies closes its connections, which here nobody hears.
+    /// A learner returns to leader election if its leader is silent for this many ticks. ZooKeeper uses one
+    /// limit for both sides, but there a crashed leader's TCP connections close. Here only the timeout
+    /// detects the crash.
     pub learner_limit_ticks: u64,
-    /// How long a server that sees a quorum for its vote waits for a better one (`finalizeWait`, 200 ms).
+    /// How long a server waits for a better vote once a quorum agrees with its own (`finalizeWait`, 200 ms).
     pub election_wait_us: u64,
-    /// How long a server that looks for a leader waits before it sends its notifications again; the wait doubles up
-    /// to fourfold.
+    /// The initial interval at which a looking server resends its notifications. It backs off exponentially
+    /// to four times this value.
     pub notification_us: u64,
-    /// How long a packet waits for its acknowledgement before it is sent again.
+    /// The retransmission timeout for unacknowledged packets.
     pub repeat_after_us: u64,
     /// Take a snapshot when this many transactions have been applied since the last one.
     pub snapshot_threshold_txns: u64,
-    /// How many transactions before a snapshot are kept for learners that are a little behind.
+    /// The number of transactions before a snapshot that are retained for lagging learners.
     pub snapshot_trailing_txns: u64,
-    /// The size of one piece of a snapshot sent to a learner, bytes.
+    /// The size of a `Snap` chunk in bytes.
     pub snapshot_piece_bytes: usize,
-    /// The greatest counter of a zxid: a leader that has used it up steps down, and the next epoch begins at 1 again.
+    /// The maximum zxid counter. A leader that exhausts it steps down, and the next epoch starts again at 1.
     pub counter_max: u32,
-    /// The planted bug, if any.
+    /// The enabled mutant, if any.
     pub mutant: Option<Mutant>,
 }
 
@@ -49,7 +50,7 @@ impl Default for Options {
             election_wait_us: 200_000,
             notification_us: 100_000,
             repeat_after_us: 80_000,
-            // Often enough that a server which was cut off for a second may well meet one.
+            // Low enough that a server that is partitioned for a second is likely to need a snapshot.
             snapshot_threshold_txns: 2_500,
             snapshot_trailing_txns: 500,
             snapshot_piece_bytes: 64 * 1024,
@@ -60,8 +61,9 @@ impl Default for Options {
 }
 
 impl Options {
-    /// From an election to a synchronized quorum. Others may still be waiting for a better vote, which the voice of
-    /// one who gives up too soon would be: they would wait anew, and the next round would end alike.
+    /// The time allowed from election to a synchronized quorum. Other servers may still be waiting for a
+    /// better vote. A server that gave up too early would restart their wait with its new vote, and every
+    /// round would fail in the same way.
     pub(crate) fn init_limit_us(&self) -> u64 {
         self.tick_us.saturating_mul(self.init_limit_ticks) + 2 * self.election_wait_us
     }
@@ -74,7 +76,7 @@ impl Options {
         self.tick_us.saturating_mul(self.learner_limit_ticks)
     }
 
-    /// Sets the option `name`, as `--option name=value` gives it.
+    /// Sets an option from `--option name=value`.
     ///
     /// # Errors
     /// If there is no such option, or it does not accept the value.

@@ -1,4 +1,4 @@
-//! ZAB behind the contract: inputs are dispatched here, and outputs gathered.
+//! Implements [`Protocol`] for ZAB: dispatches inputs and collects outputs.
 
 use splitbrain_consensus::{
     CatchUp, Members, NodeId, Protocol, Ready, RequestId, Setup, Status, Time, Version,
@@ -52,8 +52,8 @@ impl Protocol for Zab {
         }
     }
 
-    /// A server that serves, and has applied what the client saw elsewhere (ZooKeeper refuses a client whose last
-    /// zxid it has not reached).
+    /// Admits a client if this server is serving and has applied the client's last seen zxid, as ZooKeeper
+    /// does.
     fn admits(&self, last_seen: Version) -> bool {
         self.serves() && (self.applied.0 >= last_seen.0 || self.is(Mutant::SessionWithoutZxidCheck))
     }
@@ -67,7 +67,7 @@ impl Protocol for Zab {
     }
 
     fn read_result(&mut self, _id: RequestId, _result: Vec<u8>) {
-        // Every server reads for its own clients only.
+        // Reads are never served on behalf of another server.
     }
 
     fn persisted(&mut self, position: u64) {
@@ -89,7 +89,7 @@ impl Protocol for Zab {
         self.store_snapshot(Zxid(version.0), snapshot);
     }
 
-    /// The voters are fixed here; observers come and go.
+    /// Only observers can be added and removed.
     fn change_members(&mut self, members: Vec<NodeId>) -> bool {
         self.change_observers(members)
     }
@@ -98,7 +98,7 @@ impl Protocol for Zab {
         self.applied_members()
     }
 
-    /// ZooKeeper has no such thing.
+    /// ZooKeeper has no leadership transfer.
     fn transfer_leadership(&mut self, _to: NodeId) -> bool {
         false
     }

@@ -1,19 +1,19 @@
-//! The three ways to read, by name.
+//! The read modes and their names.
 
 use serde::{Deserialize, Serialize};
 
 /// How a read is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ReadMode {
-    /// The read is broadcast as a transaction that changes nothing, and served where it came from when it is its
-    /// turn there. Linearizable.
+    /// The read is broadcast as a transaction, and the originating server serves it on delivery.
+    /// Linearizable.
     Quorum,
-    /// ZooKeeper's `sync`, then a local read. The leader answers the `sync` alone, without asking a quorum whether it
-    /// still leads.
+    /// ZooKeeper's `sync`, then a local read. The leader responds to the `sync` without confirming its
+    /// leadership with a quorum.
     SyncLocal,
-    /// Any server that follows or leads answers from what it has applied.
+    /// Any follower or leader serves the read from its own state machine.
     Local,
-    /// The same, of clients that are connected to observers.
+    /// Like `Local`, for clients that are connected to observers.
     ObserverLocal,
 }
 

@@ -1,4 +1,4 @@
-//! What clients ask of this server, and `sync`.
+//! Client requests, including `sync`.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,12 +11,12 @@ use crate::mutants::Mutant;
 use crate::reads::ReadMode;
 use crate::state::State;
 
-/// The requests of this server's clients that have no answer.
+/// The pending requests of local clients.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
-    /// By number.
+    /// Keyed by the request's sequence number.
     open: BTreeMap<u64, (RequestId, Open)>,
-    /// Reads that wait until so much is applied, in the order in which they were synced.
+    /// Reads that are waiting for a zxid to be applied, in the order in which their syncs completed.
     waiting: VecDeque<(Zxid, RequestId, Vec<u8>)>,
 }
 
@@ -24,19 +24,19 @@ pub(crate) struct Requests {
 enum Open {
     Write,
     Read,
-    /// Waits for the leader's answer to `sync`, then reads this.
+    /// A query that runs after the leader responds to the `sync`.
     Sync(Vec<u8>),
 }
 
 impl Requests {
-    /// The request has its answer.
+    /// Removes a completed request.
     pub(crate) fn close(&mut self, id: RequestId) {
         self.open.remove(&id.seq);
     }
 }
 
 impl Zab {
-    /// A client of this server asks for something to be broadcast.
+    /// Submits a local client's request for broadcast.
     pub(crate) fn submit(&mut self, payload: Payload) {
         let id = payload.id();
         if !self.serves() {
@@ -45,7 +45,7 @@ impl Zab {
         }
         let open = match payload {
             Payload::Command { .. } => Open::Write,
-            // Who the observers are, no client asks.
+            // Clients never submit an `Observers` payload.
             Payload::Read { .. } | Payload::Observers { .. } => Open::Read,
         };
         self.requests.open.insert(id.seq, (id, open));
@@ -55,7 +55,7 @@ impl Zab {
         }
     }
 
-    /// A client of this server asks for a read.
+    /// Starts a local client's read.
     pub(crate) fn start_read(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {
         if !self.serves() {
             self.refuse(id, Refusal::Unavailable);
@@ -74,8 +74,9 @@ impl Zab {
         }
     }
 
-    /// The leader is asked to flush what is committed to a learner, or to itself. As in ZooKeeper, it answers at once
-    /// where nothing is outstanding, else behind the last proposal; it asks nobody whether it still leads.
+    /// Handles a `sync` at the leader, from a learner or a local client. As in ZooKeeper, the leader responds
+    /// immediately if no proposal is outstanding, and otherwise once the last one commits. It does not
+    /// confirm its leadership.
     pub(crate) fn on_sync(&mut self, id: RequestId) {
         let last = self.log.last();
         let outstanding = last > self.committed && !self.is(Mutant::SyncWithoutFlush);
@@ -90,7 +91,7 @@ impl Zab {
         }
     }
 
-    /// Answers the syncs that waited for what is now committed.
+    /// Responds to the syncs whose preceding proposals have committed.
     pub(crate) fn answer_syncs(&mut self) {
         let committed = self.committed;
         while let Some(leading) = self.leading()
@@ -100,7 +101,7 @@ impl Zab {
         }
     }
 
-    /// What was committed goes before the answer.
+    /// Responds to a `sync`, after first sending all committed transactions.
     fn answer_sync(&mut self, id: RequestId) {
         if id.node == self.id {
             self.on_synced(id);
@@ -115,7 +116,8 @@ impl Zab {
         }
     }
 
-    /// The leader has answered a `sync`: reads once all that came before the answer is applied.
+    /// Handles the response to a `sync`. The read runs once everything committed before the response is
+    /// applied.
     pub(crate) fn on_synced(&mut self, id: RequestId) {
         if !self.is_mine(id) {
             return;
@@ -138,12 +140,13 @@ impl Zab {
         }
     }
 
-    /// The leader is lost, or this server leads no more: what was passed on may take effect yet, or never.
+    /// Fails all pending requests when the leader is lost or this server steps down. The outcome of a pending
+    /// write is unknown.
     pub(crate) fn refuse_open_requests(&mut self) {
         for (id, open) in std::mem::take(&mut self.requests.open).into_values() {
             let refusal = match open {
                 Open::Write => Refusal::Unknown,
-                // A read has no effect.
+                // A read has no side effects.
                 Open::Read | Open::Sync(_) => Refusal::Unavailable,
             };
             self.refuse(id, refusal);

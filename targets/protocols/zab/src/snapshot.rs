@@ -1,4 +1,4 @@
-//! Snapshots: taking them, and starting from one.
+//! Taking and restoring snapshots.
 
 use splitbrain_consensus::{Effect, Version};
 
@@ -6,7 +6,7 @@ use crate::Zab;
 use crate::message::{Snapshot, Zxid};
 
 impl Zab {
-    /// Asks the host for a snapshot once enough has been applied since the last.
+    /// Requests a snapshot from the host once enough transactions have been applied since the last one.
     pub(crate) fn request_snapshot_if_due(&mut self) {
         let since = self.applied_position.saturating_sub(self.log.snapshot_position());
         if since < self.options.snapshot_threshold_txns || self.snapshot_requested.is_some() {
@@ -18,13 +18,13 @@ impl Zab {
         });
     }
 
-    /// The host took the snapshot that it was asked for.
+    /// Stores the snapshot that the host took, and compacts the log.
     pub(crate) fn store_snapshot(&mut self, zxid: Zxid, data: Vec<u8>) {
         let Some((position, observers)) = self.snapshot_requested.take() else {
             return;
         };
         if position <= self.log.snapshot_position() {
-            return; // The leader's was newer.
+            return; // A newer snapshot from the leader is already installed.
         }
         let snapshot = Snapshot {
             zxid,
@@ -36,7 +36,7 @@ impl Zab {
         self.rewrite_records();
     }
 
-    /// Starts from a snapshot, of this server's own or of the leader's.
+    /// Restores a snapshot, either during recovery or from the leader.
     pub(crate) fn restore_snapshot(&mut self, snapshot: Snapshot) {
         let Snapshot { zxid, position, .. } = snapshot;
         self.effect(Effect::Restore {

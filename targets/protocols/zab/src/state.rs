@@ -1,4 +1,4 @@
-//! What a server is at the moment, and the changes.
+//! Server states and the transitions between them.
 
 use splitbrain_consensus::{CatchUp, NodeId, Role, branches};
 
@@ -10,19 +10,19 @@ use crate::leader::{Leading, Phase};
 use crate::learner::Learner;
 use crate::message::{Message, ServerState};
 
-/// What a server is, with what only that state needs.
+/// A server's state, with the data that is specific to it.
 #[derive(Debug)]
 pub(crate) enum State {
-    /// Looks for a leader.
+    /// In leader election.
     Looking(Looking),
-    /// Follows or observes one.
+    /// A follower or an observer.
     Learning(Box<Learner>),
-    /// Was elected.
+    /// A prospective or established leader.
     Leading(Box<Leading>),
 }
 
 impl Zab {
-    /// The state in ZooKeeper's words.
+    /// The state in ZooKeeper's terms.
     pub(crate) fn server_state(&self) -> ServerState {
         match &self.state {
             State::Looking(_) => ServerState::Looking,
@@ -32,8 +32,8 @@ impl Zab {
         }
     }
 
-    /// The role in words that all protocols share. Who was elected leads only once it is established: until then
-    /// nobody takes anything from it.
+    /// The protocol-independent role. A prospective leader counts as a candidate, because it commits nothing
+    /// until it is established.
     pub(crate) fn shared_role(&self) -> Role {
         match &self.state {
             _ if self.is_observer() => Role::Observer,
@@ -43,7 +43,7 @@ impl Zab {
         }
     }
 
-    /// The established leader that this server knows of.
+    /// The established leader, if known.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         match &self.state {
             State::Leading(_) if self.serves() => Some(self.id),
@@ -52,8 +52,8 @@ impl Zab {
         }
     }
 
-    /// Whether clients are served: in `Broadcast`, by a server that is up to date. ZooKeeper closes the connections
-    /// of its clients otherwise.
+    /// Whether the server serves clients, which requires that it is synchronized and in the broadcast phase.
+    /// In other states, ZooKeeper closes its client connections.
     pub(crate) fn serves(&self) -> bool {
         match &self.state {
             State::Looking(_) => false,
@@ -62,7 +62,7 @@ impl Zab {
         }
     }
 
-    /// Leaves whatever it did, and looks for a leader in a new round of elections.
+    /// Leaves the current state and starts a new election round.
     pub(crate) fn look_for_leader(&mut self) {
         if self.has(BenchmarkMutant::InterruptedSnapKept) {
             self.load_incoming_snapshot();
@@ -84,7 +84,7 @@ impl Zab {
         self.begin_election();
     }
 
-    /// Follows the server that was elected.
+    /// Starts to follow the elected leader.
     pub(crate) fn follow(&mut self, leader: NodeId) {
         assert_ne!(leader, self.id, "nobody follows itself");
         assert!(
@@ -98,7 +98,7 @@ impl Zab {
         self.state = State::Learning(Box::new(Learner::new(self, leader, connection)));
     }
 
-    /// Leads, having been elected.
+    /// Becomes the prospective leader after winning an election.
     pub(crate) fn lead(&mut self) {
         assert!(!self.is_observer(), "an observer is never elected");
         assert!(
@@ -109,7 +109,7 @@ impl Zab {
         self.advance_leading();
     }
 
-    /// Tells the other ends that connections are over, as TCP would.
+    /// Sends `Reset` on every connection, as closing a TCP socket would.
     fn close_connections(&mut self) {
         let (peers, by_leader): (Vec<_>, _) = match &self.state {
             State::Looking(_) => return,
@@ -149,7 +149,7 @@ impl Zab {
             _ => return self.reset(from, frame.connection, false),
         };
         for packet in packets {
-            // A packet may end the connection.
+            // An earlier packet may have closed the connection.
             if matches!(&self.state, State::Learning(learner) if learner.leader == from) {
                 self.on_packet_of_leader(packet);
             }
@@ -159,7 +159,8 @@ impl Zab {
     fn on_frame_of_learner(&mut self, from: NodeId, frame: Frame) {
         let opens = frame.connection.leader.is_none();
         let State::Leading(leading) = &self.state else {
-            // Who looks for a leader may be elected in a moment: the learner asks again.
+            // A looking server may be about to win the election, so let the learner retransmit its opening
+            // frame.
             if !(opens && matches!(self.state, State::Looking(_))) {
                 self.reset(from, frame.connection, true);
             }
@@ -168,7 +169,7 @@ impl Zab {
         let known = leading.learners.get(&from).map(|learner| &learner.channel);
         match known {
             Some(channel) if channel.is(frame.connection) => {}
-            // A copy of what opened an earlier connection.
+            // A delayed opening frame of an earlier connection.
             Some(channel) if opens && channel.connection().learner > frame.connection.learner => return,
             _ if opens => self.accept_connection(from, frame.connection),
             _ => return self.reset(from, frame.connection, true),
@@ -183,7 +184,7 @@ impl Zab {
         learner.heard_at = now;
         let connection = learner.channel.connection();
         for packet in learner.channel.receive(frame, now) {
-            // A packet may end the leadership.
+            // An earlier packet may have made the leader step down.
             if self.has_connection(from, connection) {
                 self.on_packet_of_learner(from, packet);
             }
@@ -208,7 +209,7 @@ impl Zab {
         );
     }
 
-    /// The other end says that the connection is over. Late words about an earlier one change nothing.
+    /// Handles a connection reset by the peer. A delayed reset of an earlier connection is ignored.
     pub(crate) fn on_reset(&mut self, from: NodeId, connection: Connection, by_leader: bool) {
         match &mut self.state {
             State::Learning(learner)

@@ -1,5 +1,6 @@
-//! How a leader brings a learner to its own history (ZooKeeper's `LearnerHandler`, "syncFollower"; Medeiros 2012,
-//! §3.3): by what is missing, by first deleting what is too much, or by a snapshot.
+//! The leader's side of synchronization (ZooKeeper's `LearnerHandler.syncFollower`; Medeiros 2012, §3.3). It
+//! sends a learner the missing transactions (`Diff`), first truncates the learner's log (`Trunc`), or first
+//! sends a snapshot (`Snap`).
 
 use splitbrain_consensus::{NodeId, branches};
 
@@ -9,15 +10,15 @@ use crate::leader::{HandlerStage, Phase};
 use crate::message::{Packet, Payload, Txn, Zxid};
 use crate::mutants::Mutant;
 
-/// How to begin.
+/// The `Diff`, `Trunc` or `Snap` packets that start a synchronization.
 struct Plan {
     packets: Vec<Packet>,
-    /// The position up to which the learner has the history with them.
+    /// The log position that the learner reaches with these packets.
     sent: u64,
 }
 
 impl Zab {
-    /// Sends the history to every learner that has accepted the epoch, once it is settled.
+    /// After discovery, sends the history to every learner that has acknowledged the epoch.
     pub(crate) fn synchronize_learners(&mut self) {
         let Some(leading) = self.leading() else { return };
         if leading.phase == Phase::Discovery {
@@ -44,7 +45,7 @@ impl Zab {
         let Some(learner) = leading.learners.get(&id) else {
             return;
         };
-        // An observer of an established leader gets nothing that is not committed.
+        // An established leader sends an observer only committed transactions.
         let until = if learner.gets_proposals || !established {
             last
         } else {
@@ -90,11 +91,11 @@ impl Zab {
         learner.stage = HandlerStage::HistorySent { last };
     }
 
-    /// Chooses by where the learner's log ends.
+    /// Chooses `Diff`, `Trunc` or `Snap` from the learner's last zxid.
     ///
-    /// A transaction of the learner that is not in this log was never committed, nor was what follows it; and all
-    /// that this log holds before it, the learner holds, too: both have the history that the later of their current
-    /// epochs began with.
+    /// If the learner's last transaction is not in this log, it was never committed. The learner does have
+    /// every earlier transaction of this log, because both servers have the initial history of the later of
+    /// their current epochs.
     fn plan(&self, last_zxid: Zxid) -> Plan {
         if last_zxid < self.log.base() {
             return self.snap();
@@ -124,7 +125,7 @@ impl Zab {
             observers: snapshot.observers.clone(),
             piece: piece.to_vec(),
         };
-        // A state may be empty, and its snapshot still replaces the log.
+        // Send at least one chunk, because even an empty snapshot replaces the log.
         let (first, rest) = snapshot
             .data
             .split_at(self.options.snapshot_piece_bytes.min(snapshot.data.len()));

@@ -1,4 +1,4 @@
-//! The state of a ZAB server, and the pieces that every role uses.
+//! The state of a ZAB server, and helpers that all roles use.
 
 use std::ops::RangeInclusive;
 
@@ -19,7 +19,7 @@ use crate::options::Options;
 use crate::requests::Requests;
 use crate::state::State;
 
-/// A ZAB server without its input and output.
+/// A ZAB server. It performs no I/O.
 #[derive(Debug)]
 pub struct Zab {
     pub(crate) id: NodeId,
@@ -29,29 +29,29 @@ pub struct Zab {
     pub(crate) now: Time,
     /// The voters. A server that is not among them is an observer.
     pub(crate) members: Vec<NodeId>,
-    /// The observers, as of what is applied.
+    /// The observers as of the last applied transaction.
     pub(crate) observers: Observers,
 
     pub(crate) accepted_epoch: Epoch,
     pub(crate) current_epoch: Epoch,
-    /// The latest epoch that any server was heard to have accepted.
+    /// The highest accepted epoch that any learner has reported.
     pub(crate) heard_epoch: Epoch,
     pub(crate) log: Log,
-    /// Everything up to here is known to be committed.
+    /// The last transaction that is known to be committed.
     pub(crate) committed: Zxid,
     pub(crate) applied: Zxid,
     pub(crate) applied_position: u64,
 
-    /// The logical clock of votes.
+    /// The election round, the logical clock of leader election.
     pub(crate) election_epoch: u64,
-    /// Whom this server votes for, or voted for last.
+    /// This server's current or most recent vote.
     pub(crate) vote: Vote,
     pub(crate) state: State,
-    /// How many connections this life has opened or accepted.
+    /// The number of connections that this incarnation has opened or accepted.
     connections: u64,
     pub(crate) durable: Durable,
     pub(crate) requests: Requests,
-    /// The position of the snapshot that the host was asked for, and has not yet delivered, with the observers there.
+    /// The position of the outstanding snapshot request to the host, and the observers at that position.
     pub(crate) snapshot_requested: Option<(u64, Observers)>,
     /// Only with a mutant: the transactions that are omitted when a learner is synchronized.
     pub(crate) omitted: Option<RangeInclusive<Zxid>>,
@@ -139,7 +139,7 @@ impl Zab {
         !self.members.contains(&self.id)
     }
 
-    /// What this server holds in memory.
+    /// A summary of the persistent state as it is in memory.
     pub(crate) fn marks(&self) -> Marks {
         Marks {
             last: self.log.last(),
@@ -148,7 +148,7 @@ impl Zab {
         }
     }
 
-    /// Whether the servers that `agrees` holds for are a quorum of the voters.
+    /// Whether the servers that satisfy `agrees` form a quorum of the voters.
     pub(crate) fn is_quorum(&self, agrees: impl Fn(NodeId) -> bool) -> bool {
         self.quorum(&self.members).is_reached(agrees)
     }
@@ -160,12 +160,12 @@ impl Zab {
         }
     }
 
-    /// How many servers must have logged a proposal.
+    /// The number of servers that must log a proposal to commit it.
     pub(crate) fn majority(&self) -> usize {
         majority(self.members.len())
     }
 
-    /// A number for a connection that this server never used.
+    /// Allocates this server's part of a new connection ID.
     pub(crate) fn next_number(&mut self) -> Number {
         self.connections += 1;
         Number {
@@ -188,13 +188,13 @@ impl Zab {
         self.out.effects.push(effect);
     }
 
-    /// Tells the client of this server that it gets no result.
+    /// Rejects a request from a local client.
     pub(crate) fn refuse(&mut self, id: RequestId, refusal: Refusal) {
         debug_assert!(self.is_mine(id));
         self.effect(Effect::Refuse { id, refusal });
     }
 
-    /// Whether the request is of a client of this server, in this life.
+    /// Whether this incarnation of this server received the request from its client.
     pub(crate) fn is_mine(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }
@@ -207,7 +207,7 @@ impl Zab {
         }
     }
 
-    /// Promises to heed no leader of an earlier epoch.
+    /// Accepts `epoch`, which is a promise not to follow the leader of an earlier one.
     pub(crate) fn accept_epoch(&mut self, epoch: Epoch) {
         assert!(
             epoch > self.accepted_epoch || self.is_mutated(),
@@ -220,7 +220,7 @@ impl Zab {
         }
     }
 
-    /// Begins to lead an epoch, with the log as it is.
+    /// Sets the current epoch and leaves the log unchanged.
     pub(crate) fn lead_epoch(&mut self, epoch: Epoch) {
         self.current_epoch = epoch;
         self.record(Record::CurrentEpoch(self.current_epoch_to_persist()));
@@ -246,11 +246,11 @@ impl Zab {
         self.record(Record::Txn(txn));
     }
 
-    /// Takes over the history of the leader of `epoch`: what follows `keep` is replaced by `txns`, and the epoch
-    /// becomes the current one, in one step (DSN paper, phase 2, "atomically").
+    /// Adopts the history of the leader of `epoch`: replaces the log after `keep` with `txns` and sets the
+    /// current epoch, in a single record (DSN paper, phase 2, "atomically").
     pub(crate) fn take_over_history(&mut self, keep: Zxid, txns: Vec<Txn>, epoch: Epoch) {
-        // What is committed is in the history of every later leader (DSN paper, property "agreement"): were it deleted, a
-        // planted bug would be to blame.
+        // A committed transaction is in the history of every later leader (DSN paper, "agreement"), so only a
+        // mutant can delete one.
         assert!(
             keep >= self.committed || self.is_mutated(),
             "a committed transaction was deleted"
@@ -278,7 +278,7 @@ impl Zab {
         self.record(Record::Synchronized { keep, txns, epoch });
     }
 
-    /// The same where the leader sent a snapshot, which is in the log already.
+    /// Like `take_over_history`, after a `Snap`. The snapshot is already installed in the log.
     pub(crate) fn take_over_snapshot(&mut self, txns: Vec<Txn>, epoch: Epoch) {
         for txn in txns {
             self.log.append(txn);
@@ -293,7 +293,8 @@ impl Zab {
         self.rewrite_records();
     }
 
-    /// Only a planted bug deletes what was applied; it has to go on nevertheless.
+    /// Clamps the committed and applied positions to the log. Only a mutant deletes applied transactions, but
+    /// the server must keep running.
     fn forget_deleted(&mut self) {
         let (last, position) = (self.log.last(), self.log.last_position());
         self.committed = self.committed.min(last);
@@ -302,7 +303,7 @@ impl Zab {
         }
     }
 
-    /// Makes the snapshot and what follows it the whole of what is persisted.
+    /// Replaces the write-ahead log with the snapshot, the transactions after it and the epochs.
     pub(crate) fn rewrite_records(&mut self) {
         let snapshot = self.log.snapshot().cloned().map(Record::Snapshot);
         let txns = self.log.after(self.log.snapshot_position());
@@ -317,8 +318,8 @@ impl Zab {
         self.record(Record::CurrentEpoch(self.current_epoch_to_persist()));
     }
 
-    /// Applies what is committed, and serves the reads that waited for it. Only what is durable here is applied, so
-    /// that snapshots hold nothing that a crash could take from the log.
+    /// Applies committed transactions and serves the reads that were waiting for them. Only locally durable
+    /// transactions are applied, so a snapshot never contains one that a crash could remove from the log.
     pub(crate) fn apply_committed(&mut self) {
         let durable = self.durable.marks().last;
         let limit = match self.is(Mutant::AnswerBeforeCommit) && matches!(self.state, State::Leading(_)) {
@@ -362,13 +363,13 @@ impl Zab {
         }
     }
 
-    /// Everything up to `zxid` is committed.
+    /// Commits all transactions up to `zxid`.
     pub(crate) fn commit(&mut self, zxid: Zxid) {
         self.committed = self.committed.max(zxid);
         self.apply_committed();
     }
 
-    /// Hands out what is to be done.
+    /// Returns the output that has accumulated since the last call.
     pub(crate) fn take_ready(&mut self) -> Ready<Message, Record> {
         if !self.out.records.is_empty() {
             self.out.position += 1;
