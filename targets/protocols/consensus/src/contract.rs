@@ -1,13 +1,13 @@
-//! The traits of the contract, and the outputs of a core.
+//! The traits that cores and state machines implement, and a core's output.
 //!
-//! The host (the node shell or the simulator) owes a core five things:
-//! 1. The clock is read *after* an input was received and told to the core *before* the input is: `tick(now)`,
-//!    then the input. An answer is then never given by the authority of a moment before its request.
-//! 2. After each input, or each batch of them, `ready()` is taken and carried out before the next.
-//! 3. Records are persisted in the order of their `position`. A message in `messages_after` leaves only when all
-//!    records up to its `Ready`'s `position` are persisted (and synced, where `sync` asks for it).
-//! 4. `persisted(position)` is called once that is so, and never before.
-//! 5. Effects are carried out in their order, each before the next, against one state machine.
+//! The host (the node process or the simulator) has five obligations:
+//! 1. It reads the clock *after* receiving an input, and calls `tick(now)` *before* passing the input to the
+//!    core. A response, such as a lease read, is then never based on a time before its request arrived.
+//! 2. After each input or batch of inputs, it calls `ready()` and executes the result before the next one.
+//! 3. It persists records in `position` order. It sends a message in `messages_after` only when all records
+//!    up to that `Ready`'s `position` are persisted (and synced, if `sync` is set).
+//! 4. It calls `persisted(position)` once those records are persisted, and never earlier.
+//! 5. It executes effects sequentially, in order, against one state machine.
 
 use std::fmt::Debug;
 
@@ -17,101 +17,104 @@ use serde::de::DeserializeOwned;
 use crate::traitor::Lie;
 use crate::{Incarnation, Members, NodeId, Refusal, RequestId, Status, Time, Version};
 
-/// Who a core is, and in what company.
+/// A core's identity and initial configuration.
 #[derive(Clone, Debug)]
 pub struct Setup<O> {
-    /// The node.
+    /// This node's ID.
     pub id: NodeId,
-    /// The voting members of a cluster that starts for the first time. What was persisted outranks it.
+    /// The voting members of a new cluster. A persisted configuration takes precedence.
     pub members: Vec<NodeId>,
-    /// The members without a vote of such a cluster, where the protocol has any. Nodes that are neither belong to it only
-    /// once they are added.
+    /// The non-voting members of a new cluster, if the protocol has any. A node in neither list joins only
+    /// through a membership change.
     pub observers: Vec<NodeId>,
-    /// The life of this node: greater than in every earlier life.
+    /// The node's incarnation, which is greater than all earlier ones.
     pub incarnation: Incarnation,
-    /// The seed of the core's own randomness.
+    /// The seed for the core's random number generator.
     pub seed: u64,
-    /// The protocol's own settings, a planted bug among them.
+    /// Protocol-specific options, including the enabled mutant.
     pub options: O,
 }
 
 /// A message with its destination.
 pub type Outgoing<M> = (NodeId, M);
 
-/// What a core wants done. Its parts are independent but for what `position` ties together.
+/// The actions that a core requests from its host. The parts are independent, except as ordered by
+/// `position`.
 #[derive(Clone, Debug)]
 pub struct Ready<M, R> {
-    /// Messages that may leave at once.
+    /// Messages that can be sent immediately.
     pub messages: Vec<Outgoing<M>>,
     /// Records to append to the write-ahead log.
     pub records: Vec<R>,
-    /// If set, `records` are not appended: they replace, atomically, everything persisted before.
+    /// If set, `records` atomically replace the entire write-ahead log instead of being appended.
     pub replace_log: bool,
-    /// Whether the records must have reached the disk before `persisted` may be said.
+    /// Whether the records must be synced to disk before the host calls `persisted`.
     pub sync: bool,
-    /// Messages that may leave only when everything up to `position` is persisted.
+    /// Messages that must not be sent until everything up to `position` is persisted.
     pub messages_after: Vec<Outgoing<M>>,
-    /// Counts the record-bearing outputs of this life; unchanged where there are no records. What `persisted`
-    /// takes.
+    /// The number of outputs with records in this incarnation, so an output without records leaves it
+    /// unchanged. The host passes it to `persisted`.
     pub position: u64,
-    /// What to do with the state machine and the clients, in order.
+    /// Actions on the state machine and responses to clients, in order.
     pub effects: Vec<Effect>,
 }
 
-/// One step at the state machine or towards a client of this node.
+/// An action on the state machine, or a response to a local client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Replace the whole state by this snapshot.
+    /// Replace the entire state with a snapshot.
     Restore {
-        /// What [`StateMachine::snapshot`] gave, here or elsewhere.
+        /// The output of [`StateMachine::snapshot`], on this node or another.
         snapshot: Vec<u8>,
-        /// The version that it stands at.
+        /// The snapshot's version.
         version: Version,
     },
-    /// Apply a command. Where `origin` is a request of this node's present life, its result answers that client.
+    /// Apply a command. If `origin` is a request of this incarnation, the result is the response to that
+    /// client.
     Apply {
-        /// The command's place in the total order.
+        /// The command's position in the total order.
         version: Version,
-        /// The request that it stems from.
+        /// The originating client request.
         origin: Option<RequestId>,
-        /// The state machine's own encoding.
+        /// The command, as encoded by the state machine.
         command: Vec<u8>,
     },
-    /// Read the state as it is now. The result answers the client if `id` is this node's, else it is handed back
-    /// by [`Protocol::read_result`].
+    /// Query the current state. The result goes to the client if `id` is a local request, and otherwise to
+    /// [`Protocol::read_result`].
     Read {
         /// The request.
         id: RequestId,
-        /// The state machine's own encoding.
+        /// The query, as encoded by the state machine.
         query: Vec<u8>,
     },
-    /// An answer that the core has: of another node, which served a read for a client of this one, or from data of its own.
+    /// Respond to a local client with a result that the core already has, from another node or from its own
+    /// data.
     Answer {
-        /// The request, always of this node's present life.
+        /// The request, which always belongs to this incarnation.
         id: RequestId,
-        /// What the state machine there answered, or would.
+        /// The result, in the state machine's encoding.
         result: Vec<u8>,
-        /// Who served it.
+        /// The node that served the request.
         served_by: NodeId,
-        /// The term or epoch that it was in.
+        /// That node's term or epoch.
         term: u64,
     },
-    /// Tell the client that there will be no result.
+    /// Fail a local client's request.
     Refuse {
-        /// The request, always of this node's present life.
+        /// The request, which always belongs to this incarnation.
         id: RequestId,
-        /// Why.
+        /// The reason.
         refusal: Refusal,
     },
-    /// Take a snapshot of the state as it is now and hand it to [`Protocol::snapshot_taken`].
+    /// Take a snapshot of the current state and pass it to [`Protocol::snapshot_taken`].
     TakeSnapshot {
-        /// The version that the state stands at.
+        /// The version of the current state.
         version: Version,
     },
 }
 
 impl<M, R> Ready<M, R> {
-    /// An output that wants nothing.
+    /// An output with no actions.
     #[must_use]
     pub fn empty(position: u64) -> Self {
         Self {
@@ -135,111 +138,114 @@ impl<M, R> Ready<M, R> {
     }
 }
 
-/// A replicated protocol without its input and output.
+/// The core of a replication protocol. It performs no I/O.
 pub trait Protocol: Sized {
-    /// What nodes say to each other.
+    /// A message between nodes.
     type Message: Clone + Debug + Serialize + DeserializeOwned + Send + 'static;
-    /// What is persisted.
+    /// A record in the write-ahead log.
     type Record: Clone + Debug + Serialize + DeserializeOwned + Send + 'static;
-    /// How a read may be served.
+    /// The supported read modes.
     type ReadMode: Copy + Debug + PartialEq + Send + 'static;
-    /// Settings: timeouts, limits, the planted bug.
+    /// Timeouts, limits and the enabled mutant.
     type Options: Clone + Debug;
 
-    /// Whether all results of commands and reads that name a request come back by [`Protocol::read_result`], whoever's the
-    /// request is, and none answers a client by itself: where one node's word is not enough.
+    /// Whether the host passes the result of every command and read that has a request ID to
+    /// [`Protocol::read_result`], instead of responding to the client. This is for protocols that cannot
+    /// trust a single node's result.
     const TAKES_RESULTS: bool = false;
-    /// Whether commands are applied in the order of their versions. Else those that have nothing to do with each other may come in
-    /// any order; a snapshot is still of all up to its version, and of no more.
+    /// Whether commands are applied in version order. If not, independent commands may be applied in any
+    /// order, but a snapshot still contains exactly the commands up to its version.
     const APPLIES_IN_ORDER: bool = true;
 
-    /// Starts a life. `records` are all that was persisted in earlier lives, oldest first, and empty for a new
-    /// node. Effects that rebuild the state machine come with the first `ready`.
+    /// Starts an incarnation. `records` are those that earlier incarnations persisted, oldest first, and are
+    /// empty for a new node. The first `ready` returns the effects that rebuild the state machine.
     fn start(setup: Setup<Self::Options>, records: Vec<Self::Record>, now: Time) -> Self;
 
-    /// The time is now `now`, which never runs backward.
+    /// Advances the clock to `now`, which is monotonic.
     fn tick(&mut self, now: Time);
 
-    /// The moment by which `tick` should be called again, if nothing else happens.
+    /// The time by which the host must call `tick` if there is no other input.
     fn deadline(&self) -> Time;
 
-    /// A message arrived. It may be late, repeated or out of order; `from` is authentic.
+    /// Handles a message. It may be delayed, duplicated or reordered, but `from` is authentic.
     fn receive(&mut self, from: NodeId, message: Self::Message);
 
-    /// Whether a client that has seen `last_seen` may be served here now. A protocol whose local reads promise each
-    /// client that it never goes back says no while this node is behind what the client saw elsewhere, or serves
-    /// nobody.
+    /// Whether this node can now serve a client that has seen `last_seen`. A protocol that guarantees
+    /// monotonic reads per session returns false while this node is behind that version, or is not serving
+    /// clients.
     fn admits(&self, last_seen: Version) -> bool {
         let _ = last_seen;
         true
     }
 
-    /// A client of this node asks for a write. `id.node` is this node, `id.seq` grows.
+    /// Handles a write from a local client. `id.node` is this node, and `id.seq` increases.
     fn propose(&mut self, id: RequestId, command: Vec<u8>);
 
-    /// A client of this node asks for a read.
+    /// Handles a read from a local client.
     fn read(&mut self, id: RequestId, mode: Self::ReadMode, query: Vec<u8>);
 
-    /// The result of an [`Effect::Read`] whose `id` belongs to another node; or any, where the protocol
-    /// [takes them all](Self::TAKES_RESULTS).
+    /// Receives the result of an [`Effect::Read`] whose `id` belongs to another node, or every result if
+    /// [`Self::TAKES_RESULTS`] is set.
     fn read_result(&mut self, id: RequestId, result: Vec<u8>);
 
-    /// Everything up to `position` is persisted.
+    /// Reports that all records up to `position` are persisted.
     fn persisted(&mut self, position: u64);
 
-    /// The snapshot asked for by [`Effect::TakeSnapshot`].
+    /// Receives the snapshot that [`Effect::TakeSnapshot`] requested.
     fn snapshot_taken(&mut self, version: Version, snapshot: Vec<u8>);
 
-    /// An administrator asks that the members become `members`: the voters, and where the protocol has observers, these as
-    /// well. Returns whether it was taken up (only a leader without another change under way does), or is so already.
+    /// Requests a membership change. `members` lists the voters, and also the observers if the protocol has
+    /// any. Returns whether the change was accepted or is already in effect. Only a leader with no other
+    /// change in progress accepts one.
     fn change_members(&mut self, members: Vec<NodeId>) -> bool;
 
-    /// Who belongs to the cluster, as this node knows it.
+    /// This node's view of the cluster membership.
     fn members(&self) -> Members;
 
-    /// An administrator asks that leadership pass to `to`. Returns whether it was taken up.
+    /// Requests a leadership transfer to `to`. Returns whether it was accepted.
     fn transfer_leadership(&mut self, to: NodeId) -> bool;
 
-    /// What is to be done after the inputs so far.
+    /// Returns the output for the inputs so far.
     fn ready(&mut self) -> Ready<Self::Message, Self::Record>;
 
-    /// Where this node stands.
+    /// This node's status.
     fn status(&self) -> Status;
 
-    /// Whether nothing is applied beyond what [`status`](Self::status) tells to be applied: then nodes that tell the same hold the same.
+    /// Whether nothing is applied beyond the version that [`status`](Self::status) reports. If so, nodes that
+    /// report the same version have the same state.
     fn is_whole(&self) -> bool {
         true
     }
 
-    /// For how long the oldest transaction that is in doubt here has kept its locks in this life, microseconds; 0 without any.
-    /// Only protocols have it that lock anything.
+    /// How long the oldest in-doubt transaction has held its locks in this incarnation, in microseconds, or 0
+    /// if there is none. `None` for protocols without locks.
     fn in_doubt_us(&self) -> Option<u64> {
         None
     }
 
-    /// This node is a traitor, and is about to send `message` to `to`: what it says instead. It must not change what the node
-    /// itself believes.
+    /// Called on a Byzantine node before it sends `message` to `to`. Returns what to send instead. Must not
+    /// change the node's own protocol state.
     fn lie(&mut self, to: NodeId, message: &Self::Message) -> Lie<Self::Message> {
         let _ = (to, message);
         Lie::Any
     }
 
-    /// The read mode of this name, as clients write it.
+    /// Parses the name of a read mode.
     fn read_mode(name: &str) -> Option<Self::ReadMode>;
 }
 
 /// A deterministic state machine: the replicated service.
 pub trait StateMachine {
-    /// Applies a command at `version` and returns its encoded result. A command that cannot be decoded is
-    /// answered with an error and changes nothing.
+    /// Applies a command at `version` and returns its encoded result. A command that cannot be decoded
+    /// returns an error result and changes nothing.
     fn apply(&mut self, version: Version, command: &[u8]) -> Vec<u8>;
-    /// Answers a query from the state as it is.
+    /// Evaluates a query against the current state.
     fn query(&self, query: &[u8]) -> Vec<u8>;
-    /// The whole state, encoded.
+    /// Encodes the entire state.
     fn snapshot(&self) -> Vec<u8>;
-    /// Replaces the whole state by an encoded one.
+    /// Replaces the entire state with a snapshot.
     ///
     /// # Errors
-    /// If the bytes are no snapshot of this service.
+    /// If the bytes are not a snapshot of this service.
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), String>;
 }

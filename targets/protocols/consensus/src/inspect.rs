@@ -1,54 +1,55 @@
-//! What the simulator's invariants may see of a core. Hosts in production have no use for it.
+//! The state that a core exposes to the simulator's invariants. Other hosts do not use it.
 
 use crate::{NodeId, Version};
 
-/// An entry of a log, as far as invariants compare it.
+/// The fields of a log entry that invariants compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryView {
-    /// The term or epoch of its creation.
+    /// The term or epoch in which the entry was created.
     pub term: u64,
-    /// Its place in the total order.
+    /// The entry's position in the total order.
     pub version: Version,
-    /// A digest of all that it carries.
+    /// A digest of the entry's content.
     pub digest: u64,
 }
 
 /// What a node has promised to candidates or leaders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Promise {
-    /// The latest term or epoch that it heeds.
+    /// The latest term or epoch that the node has accepted.
     pub term: u64,
-    /// Whether it may have been given, or may be about to be, to another node.
+    /// Whether the promise may have been made, or may be about to be made, to another node.
     pub to_another: bool,
 }
 
-/// The words in which a protocol's invariants are told, and which of them hold for it at all.
+/// A protocol's terminology for reporting invariant violations, and which invariants apply to it.
 #[derive(Clone, Copy, Debug)]
 pub struct Words {
     /// `term`, or `epoch`.
     pub term: &'static str,
     /// `entry`, or `transaction`.
     pub entry: &'static str,
-    /// A place in the total order: `index 7`.
+    /// Formats a position in the total order, such as `index 7`.
     pub place: fn(Version) -> String,
     /// `elected`, or `established`.
     pub elected: &'static str,
-    /// The name of: at most one leader in each term.
+    /// The name of the invariant that each term has at most one leader.
     pub one_leader: &'static str,
-    /// The name of: logs that hold the same entry are equal up to there.
+    /// The name of the invariant that logs with a common entry are identical up to that entry.
     pub log_matching: &'static str,
-    /// The name of: what was committed is in the log of every later leader.
+    /// The name of the invariant that every later leader's log contains all committed entries.
     pub leader_completeness: &'static str,
-    /// The name of: no two nodes commit or apply different things at one place.
+    /// The name of the invariant that no two nodes commit or apply different entries at the same position.
     pub agreement: &'static str,
-    /// Whether two logs that hold the same entry are equal up to there. In Multi-Paxos each place is decided on its own.
+    /// Whether log matching applies. It does not in Multi-Paxos, where each slot is decided independently.
     pub has_log_matching: bool,
-    /// Whether logs hold only what the leader of its term broadcast, in its order, and terms in theirs.
+    /// Whether primary order applies: logs contain only what each term's leader broadcast, in broadcast and
+    /// term order.
     pub has_primary_order: bool,
 }
 
 impl Words {
-    /// Those of a protocol that has neither a leader nor one log, so that no invariant on them says anything.
+    /// For a protocol with no leader and no single log, where the log invariants hold vacuously.
     pub const WITHOUT_LOG: Self = Self {
         term: "term",
         entry: "entry",
@@ -63,17 +64,18 @@ impl Words {
     };
 }
 
-/// A core that can be looked into. A *position* counts the entries of its log from the beginning of history, from 1:
-/// unlike versions, positions have no gaps. What is given here is true of a protocol without one log and without a leader.
+/// A core whose state the simulator can inspect. A *position* counts log entries from the start of the
+/// history, beginning at 1. Unlike versions, positions have no gaps. The default methods describe a protocol
+/// with no leader and no single log.
 pub trait Inspect {
-    /// How its invariants are told.
+    /// The protocol's terminology and applicable invariants.
     const WORDS: Words;
-    /// The entry at `position`, if the log still holds it.
+    /// The entry at `position`, unless it has been compacted.
     fn entry(&self, position: u64) -> Option<EntryView> {
         let _ = position;
         None
     }
-    /// The position before the first entry that the log still holds.
+    /// The position before the first retained entry.
     fn base(&self) -> u64 {
         0
     }
@@ -85,13 +87,13 @@ pub trait Inspect {
     fn last(&self) -> u64 {
         0
     }
-    /// What it has promised.
+    /// The node's latest promise.
     fn promise(&self) -> Promise {
         Promise {
             term: 0,
             to_another: false,
         }
     }
-    /// The voting members in force.
+    /// The current voting members.
     fn voters(&self) -> Vec<NodeId>;
 }

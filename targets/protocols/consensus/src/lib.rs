@@ -1,8 +1,24 @@
-//! The sans-io contract that every bundled protocol implements.
+//! The sans-I/O interface that every bundled protocol implements, and a deterministic simulator for it.
 //!
-//! A protocol core is a deterministic state machine. It does no I/O, reads no clock and draws no entropy of the
-//! operating system: it is told the time, given messages and requests, and asked for its [`Ready`] outputs. The
-//! same core therefore runs in an OS process (`splitbrain-node`) and under virtual time (the simulator).
+//! A protocol *core* is a deterministic state machine. It performs no I/O, reads no clock and uses no
+//! operating system entropy. Its *host* passes it the time, messages and client requests through
+//! [`Protocol`], and executes the [`Ready`] output that it returns: messages to send, records for the
+//! write-ahead log, and [`Effect`]s on the replicated [`StateMachine`]. The same core therefore runs in an OS
+//! process (`splitbrain-node`) and in virtual time ([`sim`]).
+//!
+//! Each start of a node is a new [`Incarnation`], which recovers from the records that earlier ones
+//! persisted. A [`Version`] is a position in the protocol's total order, such as a Raft index, a zxid or a
+//! Paxos slot.
+//!
+//! # Modules
+//!
+//! - `contract`, `types`: the traits, the host's obligations and the shared types.
+//! - [`quorum`], `output`, `taken_requests`: majority and joint quorums, output buffering, and deduplication
+//!   of forwarded requests.
+//! - [`options`], `read_modes`, `planted`: options, read modes and mutants, selected by name.
+//! - `traitor`: Byzantine behavior, applied to a node's outgoing messages.
+//! - `branches`: coverage of rare protocol branches.
+//! - [`sim`], `inspect`: the simulator, and the state that its invariants examine.
 
 pub mod branches;
 mod contract;

@@ -1,24 +1,24 @@
-//! What the host is to do, gathered until it asks; and what the node says to itself.
+//! Buffers a core's output until the host collects it, including messages that a node sends to itself.
 //!
-//! Its own acceptor is to a proposer what the others' are: what it says counts when it is on disk, and no sooner.
+//! A proposer treats its own acceptor like any other: the acceptor's response counts only once it is durable.
 
 use std::collections::VecDeque;
 
 use crate::{Effect, NodeId, Ready};
 
-/// The outputs of a core that is the first of its own followers, or acceptors.
+/// The output of a core that is also one of its own followers or acceptors.
 #[derive(Debug)]
 pub struct Output<M, R> {
     me: NodeId,
     ready: Ready<M, R>,
-    /// The position up to which everything is on disk.
+    /// All records up to this position are durable.
     persisted: u64,
-    /// What the node says to itself, by the position that must be on disk first.
+    /// Messages to this node, each with the position that must be durable first.
     to_self: VecDeque<(u64, M)>,
 }
 
 impl<M, R> Output<M, R> {
-    /// The outputs of the node `me`, which wants nothing yet.
+    /// An empty output for the node `me`.
     #[must_use]
     pub fn new(me: NodeId) -> Self {
         Self {
@@ -29,12 +29,12 @@ impl<M, R> Output<M, R> {
         }
     }
 
-    /// The message may leave at once.
+    /// Queues a message that can be sent immediately.
     pub fn send(&mut self, to: NodeId, message: M) {
         self.ready.messages.push((to, message));
     }
 
-    /// The message may leave once all that is recorded so far is on disk.
+    /// Queues a message to be sent once all records so far are durable.
     pub fn send_after(&mut self, to: NodeId, message: M) {
         if to == self.me {
             let position = self.position_so_far();
@@ -44,7 +44,7 @@ impl<M, R> Output<M, R> {
         }
     }
 
-    /// The planted bug: nothing is waited for.
+    /// For a mutant: queues a message without waiting for the disk.
     pub fn send_without_disk(&mut self, to: NodeId, message: M) {
         if to == self.me {
             self.to_self.push_front((0, message));
@@ -53,26 +53,26 @@ impl<M, R> Output<M, R> {
         }
     }
 
-    /// What the node has said to itself and may hear now.
+    /// The next message to this node that can be delivered now.
     pub fn next_to_self(&mut self) -> Option<M> {
         let persisted = self.persisted;
         let due = self.to_self.pop_front_if(|(position, _)| *position <= persisted);
         due.map(|(_, message)| message)
     }
 
-    /// To be done at the state machine, or towards a client, after what was said before.
+    /// Queues an effect after all earlier ones.
     pub fn effect(&mut self, effect: Effect) {
         self.ready.effects.push(effect);
     }
 
-    /// Has the record persisted. Returns the position that it will have.
+    /// Queues a record for persistence, and returns its position.
     pub fn record(&mut self, record: R) -> u64 {
         self.ready.records.push(record);
         self.ready.sync = true;
         self.position_so_far()
     }
 
-    /// Makes these records the whole of what is persisted.
+    /// Replaces the entire write-ahead log with these records.
     pub fn replace_records(&mut self, records: Vec<R>) -> u64 {
         self.ready.records = records;
         self.ready.replace_log = true;
@@ -80,23 +80,23 @@ impl<M, R> Output<M, R> {
         self.position_so_far()
     }
 
-    /// The position by which all that is recorded so far is on disk.
+    /// The position that covers all records so far.
     fn position_so_far(&self) -> u64 {
         self.ready.position + u64::from(!self.ready.records.is_empty())
     }
 
-    /// Everything up to `position` is on disk.
+    /// Records that everything up to `position` is durable.
     pub fn persisted(&mut self, position: u64) {
         self.persisted = self.persisted.max(position);
     }
 
-    /// Whether what has this position is on disk.
+    /// Whether the records at `position` are durable.
     #[must_use]
     pub fn is_persisted(&self, position: u64) -> bool {
         position <= self.persisted
     }
 
-    /// Hands out what is to be done.
+    /// Returns the output that has accumulated since the last call.
     pub fn take(&mut self) -> Ready<M, R> {
         self.ready.position = self.position_so_far();
         let position = self.ready.position;

@@ -1,25 +1,25 @@
-//! Planted bugs, described.
+//! Descriptions of mutants.
 
-/// A bug that can be planted into a protocol, what it breaks, and how it shows.
+/// Describes a mutant: a deliberate bug, the rule that it violates, and its symptom.
 #[derive(Clone, Copy, Debug)]
 pub struct Planted<M> {
-    /// The bug.
+    /// The mutant.
     pub mutant: M,
-    /// Its name, without the protocol's: `commit-older-term`.
+    /// The name without the protocol prefix, such as `commit-older-term`.
     pub name: &'static str,
-    /// The rule that it breaks, with its place in the papers or in the system that is modelled.
+    /// The rule that the mutant violates, with a reference to the paper or the modeled system.
     pub breaks: &'static str,
     /// The anomaly to expect.
     pub anomaly: &'static str,
 }
 
-/// There is no planted bug of that name.
+/// No mutant has this name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown mutant `{0}`")]
 pub struct UnknownMutant(pub String);
 
 impl<M: Copy> Planted<M> {
-    /// The bug of this name among `all`.
+    /// Finds the mutant called `name` in `all`.
     ///
     /// # Errors
     /// If there is none.

@@ -1,42 +1,42 @@
-//! Quorum arithmetic, pure. A joint quorum needs a majority of both of its halves (Raft §6); a simple one has an
-//! empty `outgoing` half.
+//! Quorum arithmetic. A joint quorum requires a majority of both the old and the new voters (Raft §6). A
+//! simple quorum has an empty `outgoing` set.
 
 use crate::NodeId;
 
-/// The voters whose agreement decides.
+/// The sets of voters that quorums are drawn from.
 #[derive(Clone, Copy, Debug)]
 pub struct Quorum<'a> {
-    /// The voters; of the configuration to come, while it is joint.
+    /// The voters. In a joint configuration, these are the new voters.
     pub incoming: &'a [NodeId],
-    /// The voters of the configuration that is being left; empty unless it is joint.
+    /// The old voters in a joint configuration, otherwise empty.
     pub outgoing: &'a [NodeId],
 }
 
-/// The least number of voters that is a majority of `voters`: any two majorities share a voter.
+/// The size of the smallest majority of `voters`. Any two majorities intersect.
 #[must_use]
 pub fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
 impl Quorum<'_> {
-    /// Whether the voters that `agrees` holds for are a quorum.
+    /// Whether the voters that satisfy `agrees` form a quorum.
     pub fn is_reached(&self, agrees: impl Fn(NodeId) -> bool) -> bool {
         self.is_reached_by(majority, agrees)
     }
 
-    /// The greatest value that a quorum has reached, if each voter stands at `value(voter)`: for match indices,
-    /// the highest index that is stored by a quorum.
+    /// The greatest value that a quorum has reached, given each voter's `value`. For match indexes, this is
+    /// the highest index that a quorum has stored.
     pub fn highest_reached<T: Ord + Copy + Default>(&self, value: impl Fn(NodeId) -> T) -> T {
         self.highest_reached_by(majority, value)
     }
 
-    /// As [`Self::is_reached`], with `enough` in place of the majority: planted bugs count wrongly.
+    /// Like [`Self::is_reached`], but `enough` computes the quorum size, so that mutants can miscount.
     pub fn is_reached_by(&self, enough: impl Fn(usize) -> usize, agrees: impl Fn(NodeId) -> bool) -> bool {
         self.halves()
             .all(|half| half.iter().filter(|id| agrees(**id)).count() >= enough(half.len()))
     }
 
-    /// As [`Self::highest_reached`], with `enough` in place of the majority.
+    /// Like [`Self::highest_reached`], but `enough` computes the quorum size.
     pub fn highest_reached_by<T: Ord + Copy + Default>(
         &self,
         enough: impl Fn(usize) -> usize,

@@ -1,27 +1,28 @@
-//! Requests that followers pass on to their leader. The network may repeat a message, but no request may take effect twice: one
-//! is valid only in the term that it was addressed to, and the leader of that term takes each id once.
+//! Deduplicates requests that followers forward to their leader. The network can duplicate a message, but a
+//! request must take effect at most once. So a forwarded request is valid only in one term, and that term's
+//! leader accepts each ID once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Incarnation, NodeId, RequestId};
 
-/// How many forwarded requests of one life of a node a leader remembers.
+/// The maximum number of request IDs that a leader remembers per node incarnation.
 const REMEMBERED_MAX: usize = 4_096;
 
-/// The forwarded requests that a leader has taken in its term. One that restarts does not lead that term any more, so it
-/// may keep them in memory.
+/// The forwarded requests that a leader has accepted in its term. They need not be persisted, because a
+/// restarted node never leads the same term again.
 #[derive(Debug, Default)]
 pub struct TakenRequests(BTreeMap<(NodeId, Incarnation), Taken>);
 
 #[derive(Debug, Default)]
 struct Taken {
-    /// Up to this number nothing is taken any more: who knows whether it was.
+    /// Sequence numbers up to this one have been evicted and are rejected, because they may be duplicates.
     forgotten: u64,
     seqs: BTreeSet<u64>,
 }
 
 impl TakenRequests {
-    /// Takes the request, unless it was taken before or comes too late to tell.
+    /// Accepts the request, unless it is a duplicate or too old to check.
     pub fn take(&mut self, id: RequestId) -> bool {
         let taken = self.0.entry((id.node, id.incarnation)).or_default();
         if id.seq <= taken.forgotten || !taken.seqs.insert(id.seq) {

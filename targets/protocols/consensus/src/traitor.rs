@@ -1,5 +1,5 @@
-//! Traitors: nodes that tell each other node something else. Only what leaves a node is forged; its core is honest, and does not
-//! know.
+//! Byzantine nodes ("traitors"), which send conflicting messages to different nodes. Only outgoing messages
+//! are forged. The core itself follows the protocol and is unaware of the forgery.
 
 use std::collections::VecDeque;
 use std::fmt::{self, Debug, Write as _};
@@ -9,23 +9,24 @@ use rustc_hash::FxHasher;
 
 use crate::{NodeId, Outgoing, Protocol};
 
-/// How many of its last messages a traitor remembers, to say them again.
+/// The number of recent messages that a Byzantine node keeps for replay.
 const REMEMBERED_MAX: usize = 32;
-/// One message in so many is forged where the protocol leaves that to its host: the others make it believable.
+/// If the protocol leaves forgery to the host, one in this many messages is forged. The rest keep the node
+/// credible.
 const FORGED_ONE_IN: u64 = 3;
 
-/// What a traitor says instead of a message.
+/// What a Byzantine node sends instead of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lie<M> {
-    /// Whatever it likes: what was meant for another node, or what it has said before.
+    /// The host may substitute an earlier message, possibly one that was addressed to another node.
     Any,
-    /// The message itself: there is nothing to gain, or nobody would believe anything else.
+    /// The original message, because forging it would gain nothing or would be detected.
     Truth,
     /// These messages, or none.
     Instead(Vec<M>),
 }
 
-/// What a lying node remembers.
+/// The state of a Byzantine node's message forger.
 #[derive(Debug)]
 pub struct Traitor<M> {
     said: VecDeque<Outgoing<M>>,
@@ -34,7 +35,7 @@ pub struct Traitor<M> {
 }
 
 impl<M: Clone + Debug> Traitor<M> {
-    /// One that has said nothing yet.
+    /// A forger with no message history.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self {
@@ -44,13 +45,13 @@ impl<M: Clone + Debug> Traitor<M> {
         }
     }
 
-    /// How many messages were forged: they were not sent, or others were in their place.
+    /// The number of messages that were dropped or replaced.
     #[must_use]
     pub fn forged(&self) -> u64 {
         self.forged
     }
 
-    /// What is sent in place of these messages.
+    /// Returns the messages to send in place of `messages`.
     pub fn forge<P: Protocol<Message = M>>(
         &mut self,
         core: &mut P,
@@ -71,7 +72,7 @@ impl<M: Clone + Debug> Traitor<M> {
         sent
     }
 
-    /// Now and then another message than this: one that was meant for somebody else, or was said before.
+    /// Occasionally replaces `message` with an earlier one, which may have been addressed to another node.
     fn another(&mut self, to: NodeId, message: M) -> M {
         self.said.push_back((to, message.clone()));
         if self.said.len() > REMEMBERED_MAX {
@@ -89,7 +90,7 @@ impl<M: Clone + Debug> Traitor<M> {
         lie.clone()
     }
 
-    /// The next number (SplitMix64).
+    /// The next pseudorandom number (SplitMix64).
     fn draw(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mixed = (self.state ^ (self.state >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -97,7 +98,8 @@ impl<M: Clone + Debug> Traitor<M> {
     }
 }
 
-/// Whether two messages say the same. Messages need not be comparable, but all can be told.
+/// Whether two messages are equal. Messages need not implement `PartialEq`, so this hashes their `Debug`
+/// output.
 fn is_same(one: &impl Debug, other: &impl Debug) -> bool {
     told(one) == told(other)
 }

@@ -1,10 +1,10 @@
-//! Ids, times and states that every protocol shares.
+//! IDs, times and status types that all protocols share.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A node of the cluster, from 1 up; written `n1`.
+/// A node ID. IDs start at 1 and are displayed as `n1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u16);
 
@@ -14,13 +14,12 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// A moment on one node's own monotonic clock, in microseconds since that clock's zero. Two nodes' times are
-/// never compared.
+/// A time on a node's local monotonic clock, in microseconds. Times from different nodes are never compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(pub u64);
 
 impl Time {
-    /// The moment `micros` microseconds later.
+    /// The time `micros` microseconds later.
     #[must_use]
     pub fn plus_micros(self, micros: u64) -> Self {
         Self(self.0.saturating_add(micros))
@@ -33,19 +32,19 @@ impl Time {
     }
 }
 
-/// Which life of a node: a number that grows with every start of its process, so that requests of an earlier
-/// life are told from those of this one.
+/// A number that increases each time a node's process starts. It distinguishes requests made before a restart
+/// from current ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Incarnation(pub u64);
 
-/// A client request, named by the node that took it from its client.
+/// A client request's ID, assigned by the node that received it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId {
-    /// The node that the client is connected to, which alone answers it.
+    /// The node that the client is connected to. Only this node responds to the client.
     pub node: NodeId,
-    /// The life of that node.
+    /// That node's incarnation.
     pub incarnation: Incarnation,
-    /// Counts up within that life.
+    /// A sequence number within that incarnation.
     pub seq: u64,
 }
 
@@ -53,34 +52,34 @@ pub struct RequestId {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Version(pub u64);
 
-/// Why a request gets no result.
+/// Why a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
-    /// This node knows no leader, or may not serve yet. Definite: the request had no effect.
+    /// The node knows no leader, or cannot serve yet. Definite: the request had no effect.
     Unavailable,
     /// The request may or may not have taken effect.
     Unknown,
-    /// The protocol does not do that. Definite.
+    /// The protocol does not support the request. Definite.
     NotSupported,
 }
 
-/// What a node currently is, in words that all protocols share.
+/// A node's role, in protocol-independent terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Role {
     /// Follows a leader, or waits for one.
     Follower,
-    /// Asks for votes (Raft), or looks for a leader (ZAB).
+    /// Requesting votes (Raft), or in leader election (ZAB).
     Candidate,
-    /// Believes that it leads.
+    /// Believes that it is the leader.
     Leader,
     /// Receives the log without a vote (a Raft learner, a ZAB observer).
     Observer,
-    /// One among equals, in a protocol without a leader.
+    /// A node in a leaderless protocol.
     Peer,
 }
 
 impl Role {
-    /// Every one of them.
+    /// All roles.
     pub const ALL: [Self; 5] = [
         Self::Follower,
         Self::Candidate,
@@ -89,7 +88,7 @@ impl Role {
         Self::Peer,
     ];
 
-    /// The role's name in answers and reports.
+    /// The role's name in responses and reports.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -102,23 +101,23 @@ impl Role {
     }
 }
 
-/// What a node is being brought by its leader before it can follow like the others.
+/// The state transfer that a node is receiving from its leader before it can follow normally.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CatchUp {
-    /// Nothing: it follows, leads or looks for a leader.
+    /// No transfer is in progress.
     #[default]
     None,
     /// A part of the leader's log (ZAB's synchronization by `Diff` and `Trunc`).
     History,
-    /// A snapshot, of which some has arrived.
+    /// A snapshot, which has been partially received.
     Snapshot,
 }
 
 impl CatchUp {
-    /// Every one of them.
+    /// All variants.
     pub const ALL: [Self; 3] = [Self::None, Self::History, Self::Snapshot];
 
-    /// Its name in answers.
+    /// The name used in responses.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -129,31 +128,30 @@ impl CatchUp {
     }
 }
 
-/// Who belongs to a cluster, as one of its nodes knows it.
+/// One node's view of the cluster membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
-    /// Those with a vote, ascending; those to come while a change is under way.
+    /// The voters in ascending order. During a change, these are the new voters.
     pub voters: Vec<NodeId>,
-    /// The voters that are being left, ascending, whose majority is needed as well (Raft's joint consensus, §6); mostly
-    /// none.
+    /// During joint consensus (Raft §6), the old voters in ascending order, whose majority is also required.
+    /// Otherwise empty.
     pub outgoing: Vec<NodeId>,
-    /// Those without a vote, ascending.
+    /// The non-voting members in ascending order.
     pub observers: Vec<NodeId>,
-    /// Where in the total order this began.
+    /// The version at which this membership took effect.
     pub since: Version,
-    /// Whether the node knows that to be committed: it can then only be followed by another membership, and never be taken
-    /// back.
+    /// Whether the node knows that this membership is committed, so that it cannot be rolled back.
     pub committed: bool,
 }
 
 /// A node's view of itself and of its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// What it is.
+    /// The node's role.
     pub role: Role,
     /// Raft's current term, ZAB's current epoch.
     pub term: u64,
-    /// Whom it follows; itself where it leads.
+    /// The known leader, which may be this node.
     pub leader: Option<NodeId>,
     /// The highest version known to be committed.
     pub committed: Version,
@@ -161,6 +159,6 @@ pub struct Status {
     pub applied: Version,
     /// The highest version in the log.
     pub last: Version,
-    /// What its leader is bringing it.
+    /// The state transfer in progress.
     pub catch_up: CatchUp,
 }

@@ -1,4 +1,4 @@
-//! What a run begins with: drawn from a seed, or as a script has it.
+//! The initial conditions of a run, generated from a seed or taken from a script.
 
 use std::collections::BTreeSet;
 
@@ -11,27 +11,27 @@ use crate::sim::luck::{Chance, Luck, Tape};
 use crate::sim::network::NetworkConditions;
 use crate::sim::script::{ClockStart, Script};
 
-/// The most that a healthy disk takes to sync, microseconds.
+/// The maximum sync latency of a healthy disk, in microseconds.
 pub(super) const HEALTHY_SYNC_US: u64 = 300;
-/// The same for the disks of one run, from healthy to struggling.
+/// The maximum sync latencies that a run chooses from.
 const SYNC_US: [u64; 3] = [HEALTHY_SYNC_US, 2_000, 30_000];
-/// No client asks before that: the cluster needs a leader first.
+/// Clients start no earlier than this, because the cluster needs a leader first.
 const FIRST_ASK_US: u64 = 100_000;
 
-/// What is decided before a run begins.
+/// Everything that is decided before a run starts.
 pub(super) struct Beginning {
-    /// All that a script has; its faults are those of the plan where it is drawn.
+    /// The run's script. In a generated run, the faults are in `planned` instead.
     pub(super) script: Script,
-    /// The faults that choose whom they strike.
+    /// Faults whose targets are chosen at injection time.
     pub(super) planned: Vec<PlannedFault>,
     pub(super) temper: Temper,
-    /// When each client asks first, where that is left to chance.
+    /// The time of each client's first request, in a generated run.
     pub(super) asks_us: Vec<u64>,
     pub(super) luck: Luck,
 }
 
 impl Beginning {
-    /// Draws one from a seed, for so many client threads.
+    /// Generates the initial conditions from a seed, for `threads` client threads.
     pub(super) fn draw(seed: u64, config: &SimConfig, threads: usize) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let conditions = match config.nemesis.contains(&Nemesis::Partition) {
@@ -72,7 +72,7 @@ impl Beginning {
         }
     }
 
-    /// As a script has it.
+    /// Takes the initial conditions from a script.
     pub(super) fn of(script: &Script) -> Self {
         Self {
             planned: Vec::new(),
@@ -87,13 +87,13 @@ impl Beginning {
         }
     }
 
-    /// When a thread asks first.
+    /// The time of a thread's first request.
     pub(super) fn asks_us(&self, thread: usize) -> u64 {
         self.asks_us.get(thread).copied().unwrap_or(FIRST_ASK_US)
     }
 }
 
-/// What a seed draws before its run begins, for so many client threads, as labels such as `loss 1000`.
+/// The initial conditions that a seed generates for `threads` client threads, as labels such as `loss 1000`.
 #[must_use]
 pub fn features(seed: u64, config: &SimConfig, threads: usize) -> Vec<String> {
     let Beginning {
@@ -121,7 +121,7 @@ pub fn features(seed: u64, config: &SimConfig, threads: usize) -> Vec<String> {
 }
 
 fn clock(rng: &mut ChaCha8Rng, drift_ppm: u64) -> ClockStart {
-    // Extremes are where bounds break, so they are as likely as all between.
+    // Bugs tend to appear at the bounds, so the two extremes together are as likely as all other values.
     let drift = match rng.next_u32() % 4 {
         0 => 0,
         1 => 2 * drift_ppm,

@@ -1,81 +1,83 @@
-//! The clients of a simulated cluster, which the caller brings.
+//! The clients of a simulated cluster, which the caller supplies.
 
 use crate::{NodeId, Refusal, Version};
 
-/// What a client asks for.
+/// A client request.
 #[derive(Clone, Debug)]
 pub enum ClientRequest<M> {
     /// A command for the state machine.
     Write(Vec<u8>),
     /// A query for the state machine.
     Read {
-        /// How it is to be served.
+        /// The read mode.
         mode: M,
-        /// The state machine's own encoding.
+        /// The query, as encoded by the state machine.
         query: Vec<u8>,
     },
 }
 
-/// How a request ended for its client.
+/// The outcome of a request, as seen by its client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientOutcome {
-    /// The state machine's answer.
+    /// The state machine's result.
     Result {
-        /// The answer, in its own encoding.
+        /// The encoded result.
         result: Vec<u8>,
         /// The node that served it.
         served_by: NodeId,
         /// The term or epoch that node was in.
         term: u64,
     },
-    /// No result: the node refused, crashed, or did not answer in time.
+    /// No result: the node rejected the request, crashed, or did not respond in time.
     Refused(Refusal),
 }
 
-/// When a thread whose request has ended asks again.
+/// When a thread sends its next request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// After a pause that is left to chance.
+    /// After a random think time.
     AfterAPause,
-    /// At this moment, virtual microseconds, or at once where it has passed.
+    /// At this time in virtual microseconds, or immediately if it has passed.
     At(u64),
     /// Never.
     Never,
 }
 
-/// How many answers every client must get after everything has healed.
+/// The number of responses that every client must receive after all faults have healed.
 pub const ANSWERS_AFTER_HEALING: u32 = 3;
 
 /// Closed-loop clients.
 pub trait Clients<M> {
-    /// How many there are.
+    /// The number of client threads.
     fn threads(&self) -> usize;
-    /// Which of so many nodes a thread asks next, from 0. Unless it is said, thread `i` stays with node `i mod n`.
+    /// The zero-based index of the node for a thread's next request. By default, thread `i` always uses node
+    /// `i mod n`.
     fn node(&self, thread: usize, nodes: usize) -> usize {
         thread % nodes
     }
-    /// What the thread's session has seen, if a node that is behind shall refuse it.
+    /// The latest version that the thread's session has seen, if nodes that are behind it must reject the
+    /// request.
     fn last_seen(&self, thread: usize) -> Option<Version> {
         let _ = thread;
         None
     }
-    /// When a thread asks next.
+    /// When a thread sends its next request.
     fn next(&self, thread: usize) -> Next {
         let _ = thread;
         Next::AfterAPause
     }
-    /// Whether a thread has all that it needs, with so many answers since everything healed.
+    /// Whether a thread meets the liveness condition, given its number of responses since healing.
     fn is_served(&self, thread: usize, answers_after_healing: u32) -> bool {
         let _ = thread;
         answers_after_healing >= ANSWERS_AFTER_HEALING
     }
-    /// What every thread must get of the healed cluster, in words.
+    /// Describes the liveness condition, for error messages.
     fn needs(&self) -> String {
         format!("{ANSWERS_AFTER_HEALING} responses")
     }
-    /// The next request of a thread whose last one has ended. `now_us` is virtual time. Without any it asks nobody now, and is asked
-    /// again when [`next`](Self::next) says, a pause being a short one.
+    /// The next request of an idle thread. `now_us` is virtual time. After `None`, this is called again at
+    /// the time that [`next`](Self::next) gives, with a short delay in place of the think time.
     fn invoke(&mut self, thread: usize, now_us: u64) -> Option<ClientRequest<M>>;
-    /// The thread's request ended.
+    /// Reports the outcome of the thread's request.
     fn complete(&mut self, thread: usize, now_us: u64, outcome: ClientOutcome);
 }

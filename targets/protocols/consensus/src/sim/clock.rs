@@ -1,4 +1,4 @@
-//! A node's own clock: it shows any time to begin with, and runs a little fast or slow.
+//! A node's local clock, which has an arbitrary offset and runs slightly fast or slow.
 
 use crate::Time;
 
@@ -6,15 +6,15 @@ const MILLION: u64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
-    /// A virtual time, and what the clock showed then.
+    /// A reference virtual time, and the clock's reading at that time.
     since_us: u64,
     shown: Time,
-    /// How far it has run since, in a million microseconds of virtual time.
+    /// Local microseconds per million virtual microseconds since then.
     rate_ppm: u64,
 }
 
 impl Clock {
-    /// A clock that shows `shown` when virtual time begins.
+    /// A clock that reads `shown` at virtual time 0.
     pub(super) fn new(shown: Time, rate_ppm: u64) -> Self {
         Self {
             since_us: 0,
@@ -23,7 +23,7 @@ impl Clock {
         }
     }
 
-    /// From now on it runs at another rate.
+    /// Changes the rate from now on.
     pub(super) fn set_rate(&mut self, now_us: u64, rate_ppm: u64) {
         *self = Self {
             since_us: now_us,
@@ -32,13 +32,13 @@ impl Clock {
         };
     }
 
-    /// What it shows at virtual time `now_us`.
+    /// The clock's reading at virtual time `now_us`.
     pub(super) fn local(self, now_us: u64) -> Time {
         self.shown
             .plus_micros(scale(now_us - self.since_us, self.rate_ppm, MILLION))
     }
 
-    /// The first virtual time, not before its rate was set, at which it shows `local`.
+    /// The first virtual time, no earlier than the last rate change, at which the clock has reached `local`.
     pub(super) fn global(self, local: Time) -> u64 {
         let mut now = self.since_us + scale(local.micros_since(self.shown), MILLION, self.rate_ppm);
         while self.local(now) < local {

@@ -1,39 +1,39 @@
-//! What is simulated.
+//! Simulation parameters.
 
 use crate::sim::faults::Nemesis;
 
-/// The size and length of a simulated run, and what may happen in it. Times are virtual microseconds.
+/// The size and length of a simulated run, and the faults that it may inject. Times are virtual microseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SimConfig {
-    /// How many voting members.
+    /// The number of voting members.
     pub nodes: u16,
-    /// How many nodes beside them that are no members: observers, of a protocol that has them.
+    /// The number of additional non-voting nodes, for protocols that have observers.
     pub observers: u16,
-    /// How long faults go on.
+    /// The duration of the safety phase, in which faults are injected.
     pub safety_us: u64,
     /// How long the healed cluster may take to serve every client again.
     pub liveness_us: u64,
-    /// The greatest pause of a client between two ops; the mean is half of it.
+    /// A client's maximum think time between two operations. The mean is half of this.
     pub think_us_max: u64,
-    /// How long a client waits for an answer.
+    /// How long a client waits for a response.
     pub op_timeout_us: u64,
-    /// How fast or slow clocks may run, in parts per million. Leases hold only up to the bound that the protocol
-    /// was told.
+    /// The maximum clock drift, in parts per million. Leases are safe only up to the bound that the protocol
+    /// is configured with.
     pub clock_drift_ppm: u64,
-    /// How many nodes lie, where that may happen: the same ones in all of a run.
+    /// The number of Byzantine nodes, if that fault is enabled. They are the same nodes throughout a run.
     pub traitors: u16,
-    /// The families of faults that may happen. Without any, messages are only delayed.
+    /// The enabled fault families. With none, messages are only delayed.
     pub nemesis: Vec<Nemesis>,
-    /// Whether to take note of what the run shows of the protocol.
+    /// Whether to collect observations of protocol behavior for coverage.
     pub look: bool,
-    /// Whether to write down every event.
+    /// Whether to trace every event.
     pub trace: bool,
-    /// Whether to write down all that chance decides, so that the run can be played again.
+    /// Whether to record every random decision, so that the run can be replayed.
     pub record: bool,
 }
 
 impl SimConfig {
-    /// How many nodes there are in all.
+    /// The total number of nodes, including observers.
     #[must_use]
     pub fn nodes_in_all(&self) -> u16 {
         self.nodes + self.observers

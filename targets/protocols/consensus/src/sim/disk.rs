@@ -1,10 +1,10 @@
-//! A disk that loses what was not synced. What was is safe.
+//! A simulated disk. A crash can lose unsynced writes, but never synced ones.
 
 use std::collections::VecDeque;
 
 use crate::sim::luck::Draws;
 
-/// One batch of records on its way to the disk.
+/// A batch of records that is being written.
 #[derive(Debug)]
 struct Write<R> {
     position: u64,
@@ -16,7 +16,7 @@ struct Write<R> {
 pub(super) struct Disk<R> {
     durable: Vec<R>,
     on_their_way: VecDeque<Write<R>>,
-    /// When the last of them will be synced, virtual microseconds.
+    /// When the last pending write will be synced, in virtual microseconds.
     busy_until_us: u64,
 }
 
@@ -29,7 +29,7 @@ impl<R: Clone> Disk<R> {
         }
     }
 
-    /// Starts a write, and tells when it will be synced.
+    /// Starts a write, and returns when it will be synced.
     pub(super) fn write(
         &mut self,
         now_us: u64,
@@ -57,8 +57,8 @@ impl<R: Clone> Disk<R> {
         }
     }
 
-    /// The power fails. Of what was on its way some prefix may have reached the disk; a replacement of the whole
-    /// is atomic.
+    /// Simulates a power failure. A random prefix of the pending writes survives. Replacing the entire log is
+    /// atomic.
     pub(super) fn crash(&mut self, luck: &mut Draws<'_>, now_us: u64) {
         let mut reached = match self.on_their_way.len() {
             0 => 0,
@@ -72,7 +72,7 @@ impl<R: Clone> Disk<R> {
                 }
                 self.durable.extend(write.records);
             } else {
-                // The write that was cut off: a torn record is dropped at the next start, so a prefix stays.
+                // The interrupted write. Recovery drops a torn record, so a prefix of its records survives.
                 if !write.replace {
                     let whole = luck.next_u32() as usize % (write.records.len() + 1);
                     self.durable.extend(write.records.into_iter().take(whole));

@@ -1,5 +1,5 @@
-//! What goes wrong, and when: a plan drawn from the seed. Whom a fault strikes may depend on who leads at the
-//! moment, so what really happened is written down as the run goes on.
+//! The fault plan, generated from the seed. A fault's targets can depend on the current leader, so the faults
+//! that were actually injected are recorded during the run.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
@@ -11,25 +11,27 @@ use crate::NodeId;
 pub enum FaultKind {
     /// One random node can neither send nor receive.
     IsolateOne,
-    /// The same for the leader.
+    /// The leader can neither send nor receive.
     IsolateLeader,
-    /// Two halves do not hear each other.
+    /// Partitions the cluster into two halves.
     Halves,
-    /// Every node hears a majority, and no two the same.
+    /// Every node can reach a majority, but no two nodes reach the same one.
     MajoritiesRing,
-    /// Two halves that only one node hears both of.
+    /// Two halves are connected only through one bridge node.
     Bridge,
-    /// What one node sends is lost; it hears the rest.
+    /// One node can receive but not send.
     MuteOne,
-    /// The leader is heard, and hears nobody.
+    /// The leader can send but not receive.
     DeafLeader,
-    /// What one half sends to the other is lost; not so the other way.
+    /// Messages from one half to the other are dropped, in one direction only.
     OneWay,
-    /// The leader is cut off, and of those left two do not hear each other: both may campaign, and the others hear both.
+    /// Isolates the leader and cuts the link between two other nodes. Both may become candidates, and the
+    /// rest can reach both.
     Rivals,
-    /// What one node sends arrives only when the fault is over: all of it, and for longer ones after an election.
+    /// Delays all of one node's outgoing messages until the fault ends, which for a long fault is after an
+    /// election.
     HoldOne,
-    /// The same for the leader.
+    /// Delays the leader's outgoing messages in the same way.
     HoldLeader,
     /// The leader loses power.
     CrashLeader,
@@ -39,60 +41,60 @@ pub enum FaultKind {
     CrashMinority,
     /// All nodes lose power.
     CrashAll,
-    /// A random node stands still.
+    /// Pauses a random node.
     PauseOne,
-    /// The leader stands still.
+    /// Pauses the leader.
     PauseLeader,
-    /// A node that is just elected is cut off at once, alone or with one follower: what it logs reaches no quorum.
+    /// Isolates a newly elected leader, alone or with one follower, so that its entries reach no quorum.
     IsolateNewLeader,
-    /// A node that is just elected loses power within moments.
+    /// A newly elected leader loses power almost immediately.
     CrashNewLeader,
-    /// The leader is cut off, alone or with one follower, just when it was told to change the members.
+    /// Isolates the leader, alone or with one follower, just after it receives a membership change.
     IsolateChanger,
-    /// A node that has just followed a candidate into its term loses power for an instant: about when it votes.
+    /// A node briefly loses power just after it adopts a candidate's term, around the time that it votes.
     BlinkVoter,
-    /// The leader is told to hand over to a random node.
+    /// Asks the leader to transfer leadership to a random node.
     TransferLeadership,
     /// The voting members become a random set.
     ChangeMembers,
-    /// Nodes tell each other node something else: the same nodes each time.
+    /// Byzantine nodes send conflicting messages. They are the same nodes each time.
     Betray,
 }
 
-/// A fault of the plan. Times are virtual microseconds.
+/// A planned fault. Times are virtual microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlannedFault {
-    /// When it strikes.
+    /// The injection time.
     pub at_us: u64,
-    /// How long it lasts.
+    /// The duration.
     pub lasts_us: u64,
-    /// What it is.
+    /// The kind of fault.
     pub kind: FaultKind,
 }
 
-/// A fault as it happened.
+/// A fault that was injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultRecord {
-    /// The fault of the plan.
+    /// The planned fault.
     pub planned: PlannedFault,
-    /// Whom it struck.
+    /// The targeted nodes.
     pub nodes: Vec<NodeId>,
 }
 
 /// A family of faults, which a simulation may be restricted to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Nemesis {
-    /// The network is cut, and messages are lost, repeated and overtaken.
+    /// The network is partitioned, and messages are dropped, duplicated and reordered.
     Partition,
     /// Nodes lose power.
     Kill,
-    /// Nodes stand still.
+    /// Nodes are paused.
     Pause,
     /// Clocks run fast and slow.
     Clock,
     /// Leadership is transferred, and members change.
     Reconfigure,
-    /// Nodes lie.
+    /// Nodes are Byzantine.
     Traitor,
 }
 
@@ -107,7 +109,7 @@ impl Nemesis {
         (Self::Traitor, "traitor"),
     ];
 
-    /// Those that happen unless others are asked for. Few protocols bear a traitor.
+    /// The default families. Few protocols tolerate Byzantine faults.
     pub const USUAL: [Self; 5] = [
         Self::Partition,
         Self::Kill,
@@ -116,7 +118,7 @@ impl Nemesis {
         Self::Reconfigure,
     ];
 
-    /// The faults that are planned by time.
+    /// The faults that are scheduled by time.
     fn faults(self) -> &'static [FaultKind] {
         match self {
             Self::Partition => &[
@@ -145,7 +147,7 @@ impl Nemesis {
         }
     }
 
-    /// The faults that lie in wait for elections.
+    /// The faults that elections trigger.
     fn ambushes(self) -> &'static [FaultKind] {
         match self {
             Self::Partition => &[FaultKind::IsolateNewLeader],
@@ -155,14 +157,15 @@ impl Nemesis {
     }
 }
 
-/// What lies in wait in one run, for elections and changes of members. It cannot be planned by time: they come when they come.
+/// The faults of one run that elections and membership changes trigger. They cannot be scheduled by time,
+/// because those events are unpredictable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Temper {
-    /// What befalls every other election.
+    /// The fault that follows about half of the elections.
     pub(super) ambush: Option<FaultKind>,
-    /// Whether every other leader that changes the members is cut off.
+    /// Whether about half of the leaders that start a membership change are isolated.
     pub(super) isolates_changers: bool,
-    /// Whether whoever is elected has the slowest clock of all, and the others the fastest.
+    /// Whether each new leader gets the slowest clock, and the other nodes the fastest.
     pub(super) slow_leaders: bool,
 }
 
@@ -174,7 +177,7 @@ impl Temper {
             .copied()
             .collect();
         let slow_leaders = nemesis.contains(&Nemesis::Clock) && rng.next_u32().is_multiple_of(2);
-        // One run in so many has none.
+        // The extra index selects no triggered fault.
         let ambush = ambushes
             .get(rng.next_u32() as usize % (ambushes.len() + 1))
             .copied();
@@ -189,8 +192,8 @@ impl Temper {
     }
 }
 
-/// The faults of a run, by time. Each run favours a few kinds, one pace and one length, so that over many seeds
-/// each kind meets itself and every other in quick succession as well as alone ("swarm testing", Groce and others,
+/// Generates a run's faults in time order. Each run uses a few kinds and one rate. Across seeds, each kind
+/// then occurs alone and in quick succession with itself and every other ("swarm testing", Groce et al.,
 /// ISSTA 2012).
 pub(super) fn plan_faults(rng: &mut ChaCha8Rng, safety_us: u64, nemesis: &[Nemesis]) -> Vec<PlannedFault> {
     const FAVOURED_MAX: usize = 5;
@@ -227,7 +230,7 @@ pub(super) fn plan_faults(rng: &mut ChaCha8Rng, safety_us: u64, nemesis: &[Nemes
     faults
 }
 
-/// The pairs `(from, to)` that a partition cuts, with the nodes that it is about first.
+/// Returns the nodes that a partition targets, and the links `(from, to)` that it cuts.
 pub(super) fn cut_pairs(
     kind: FaultKind,
     shuffled: &[NodeId],
@@ -244,10 +247,10 @@ pub(super) fn cut_pairs(
         _ => shuffled[0],
     };
     let half = n / 2;
-    // Whether the new leader keeps one follower hangs on the shuffle, too.
+    // The shuffle also determines whether the new leader keeps one follower.
     let companion = (place(one) % 2 == 0).then(|| shuffled[n - 1]);
     let with_leader = |id: NodeId| id == one || Some(id) == companion;
-    // The first two that are left.
+    // The first two remaining nodes.
     let mut others = shuffled.iter().copied().filter(|id| *id != one);
     let rivals = [others.next(), others.next()];
     let drops = |from: NodeId, to: NodeId| match kind {
@@ -261,13 +264,13 @@ pub(super) fn cut_pairs(
         FaultKind::OneWay => place(from) < half && place(to) >= half,
         FaultKind::Halves => (place(from) < half) != (place(to) < half),
         FaultKind::Bridge => {
-            // The node in the middle hears both sides.
+            // The middle node is connected to both sides.
             let (from, to) = (place(from), place(to));
             from != half && to != half && (from < half) != (to < half)
         }
         FaultKind::MajoritiesRing => {
-            // On a ring each hears itself and its nearest neighbours, just a majority. Where that is an even
-            // number the window is lopsided, and a link may work one way only.
+            // Each node receives from itself and its nearest neighbors on a ring, which is a bare majority.
+            // If the majority is even, the window is asymmetric and a link may work in only one direction.
             let others = crate::quorum::majority(n) - 1;
             let offset = (place(from) + n - place(to) + others / 2) % n;
             offset > others

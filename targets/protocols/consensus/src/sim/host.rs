@@ -1,4 +1,4 @@
-//! The duties of a host, for every simulated node: feeding inputs to its core and carrying out what it wants done.
+//! The host of every simulated node. It passes inputs to the core and executes the core's output.
 
 use crate::sim::clients::{ClientOutcome, ClientRequest, Clients};
 use crate::sim::faults::FaultKind;
@@ -8,7 +8,8 @@ use crate::sim::node::{Life, Node};
 use crate::sim::world::{Administration, Event, Input, Led, Simulated, World};
 use crate::{Effect, Incarnation, NodeId, Ready, Refusal, RequestId, Setup, StateMachine};
 
-/// How often an input waits for the next one before the core's outputs are taken, and how long at most.
+/// How often an input is batched with the next one before the core's output is collected, and the maximum
+/// delay.
 const BATCHED_ONE_IN: u32 = 4;
 const BATCH_WITHIN_US: u64 = 300;
 
@@ -55,7 +56,7 @@ where
             self.queue.put(until_us, Event::Wake { node });
             return Ok(());
         }
-        // A wake-up of an earlier life, or one that an earlier wake-up has made superfluous.
+        // A wake-up from an earlier incarnation, or one that an earlier wake-up has superseded.
         match &mut self.node(node).life {
             Some(life) if life.wake_at_us <= now_us => life.wake_at_us = u64::MAX,
             _ => return Ok(()),
@@ -72,7 +73,7 @@ where
         if self.node(node).incarnation != incarnation || self.node(node).life.is_none() {
             return Ok(());
         }
-        // The disk works while the process stands still; the process hears of it later.
+        // The disk keeps working while the process is paused. The process is notified when it resumes.
         self.node(node).disk.synced(position);
         if let Some(until_us) = self.paused(node) {
             self.queue.put(
@@ -107,7 +108,7 @@ where
         &mut self.nodes[usize::from(id.0) - 1]
     }
 
-    /// Starts a life of a node with what is on its disk.
+    /// Starts a new incarnation of a node from the contents of its disk.
     pub(super) fn restart(&mut self, id: NodeId) -> Result<(), Broken> {
         let (now_us, seed) = (self.now_us, self.luck.of(Matter::Lives(id)).next_u64());
         let members = (1..=self.config.nodes).map(NodeId).collect();
@@ -146,7 +147,7 @@ where
         self.step(id, Input::Tick)
     }
 
-    /// A node loses power.
+    /// Simulates a power failure on a node.
     pub(super) fn crash(&mut self, id: NodeId) {
         let now_us = self.now_us;
         let node = &mut self.nodes[usize::from(id.0) - 1];
@@ -161,7 +162,7 @@ where
         }
     }
 
-    /// Feeds an input to a core, and carries out what it wants done.
+    /// Passes an input to a core and executes its output.
     pub(super) fn step(&mut self, id: NodeId, input: Input<P>) -> Result<(), Broken> {
         let now_us = self.now_us;
         let node = &mut self.nodes[usize::from(id.0) - 1];
@@ -191,7 +192,7 @@ where
         }
         self.in_core = false;
         self.invariants.stepped(id, incarnation, &life.core)?;
-        // A host takes what has arrived in one batch: sometimes more arrives before the core is asked for its outputs.
+        // A real host processes inputs in batches, so sometimes let more arrive before collecting the output.
         let mut luck = self.luck.of(Matter::Batches(id));
         if luck.next_u32().is_multiple_of(BATCHED_ONE_IN) {
             let soon_us = self.now_us + 1 + luck.next_u64() % BATCH_WITHIN_US;
@@ -217,7 +218,7 @@ where
         self.look_at(id)
     }
 
-    /// Sees to it that the node is woken in time, and to what lies in wait for its election.
+    /// Schedules the node's next wake-up, and triggers any fault that is waiting for an election or a vote.
     pub(super) fn look_at(&mut self, id: NodeId) -> Result<(), Broken> {
         let node = &mut self.nodes[usize::from(id.0) - 1];
         let Some(life) = &mut node.life else { return Ok(()) };

@@ -1,8 +1,9 @@
-//! What chance decides while a cluster runs.
+//! The source of randomness during a run.
 //!
-//! A run that is drawn from a seed takes all of it from one stream. There a single message less would change everything that
-//! comes later. So one that is [played](super::play) has a stream for each matter of chance: the delays of one link, the syncs of
-//! one disk. They begin with what was recorded of the run that it is made from, and what is left out changes little else.
+//! A run that is generated from a seed uses a single random stream, so removing one message would change
+//! everything after it. A [replayed](super::play) run therefore has a separate stream for each purpose, such
+//! as the delays of one link or the syncs of one disk. Each stream starts with the values recorded in the
+//! original run, so removing an event changes little else.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,27 +14,27 @@ use rustc_hash::FxHashMap;
 
 use crate::NodeId;
 
-/// Something that chance decides again and again.
+/// Identifies a random stream by its purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Matter {
-    /// When the messages from one node to another arrive, and how often.
+    /// The delay, loss and duplication of messages on one link.
     Link(NodeId, NodeId),
-    /// How long a disk takes, and what a crash leaves of what was on its way.
+    /// A disk's latency, and which unsynced writes survive a crash.
     Disk(NodeId),
-    /// How much a node takes in at once.
+    /// The batching of a node's inputs.
     Batches(NodeId),
-    /// The seeds of a node's lives.
+    /// The seeds of a node's incarnations.
     Lives(NodeId),
-    /// How long a client pauses.
+    /// A client's think times.
     Pauses(usize),
-    /// Whom faults strike, and when those that lie in wait do.
+    /// The targets of faults, and the timing of triggered faults.
     Faults,
-    /// In what order nodes come back in the end.
+    /// The order in which nodes restart when all faults heal.
     Healing,
 }
 
 impl Matter {
-    /// A number of its own for each, of the stream that it has.
+    /// A unique ChaCha stream number.
     fn number(self) -> u64 {
         let (kind, of) = match self {
             Self::Link(from, to) => (1, u64::from(from.0) << 16 | u64::from(to.0)),
@@ -48,36 +49,36 @@ impl Matter {
     }
 }
 
-/// What chance decided in a run, by matter and in order.
+/// The random values of a run, in order, by stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tape(BTreeMap<Matter, Vec<u64>>);
 
-/// Where the chance of a played run comes from.
+/// The source of randomness for a replayed run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chance {
-    /// What was recorded of another run, to begin with.
+    /// The values recorded in the original run, which are used first.
     pub tape: Option<Arc<Tape>>,
-    /// The seed of what comes after that.
+    /// The seed for values beyond the end of the tape.
     pub seed: u64,
 }
 
-/// The stream of one matter.
+/// The state of one random stream.
 #[derive(Debug)]
 pub(super) struct Stream {
-    /// How much of the tape is used up.
+    /// The number of recorded values consumed.
     taken: usize,
     rng: ChaCha8Rng,
 }
 
-/// All chance of a run.
+/// All randomness of a run.
 #[derive(Debug)]
 pub(super) enum Luck {
-    /// From one stream, recorded where that is wanted.
+    /// A single stream, optionally recorded.
     Drawn {
         rng: Box<ChaCha8Rng>,
         tape: Option<Tape>,
     },
-    /// From a stream for each matter.
+    /// A separate stream for each purpose.
     Played {
         chance: Chance,
         streams: FxHashMap<Matter, Stream>,
@@ -85,7 +86,7 @@ pub(super) enum Luck {
 }
 
 impl Luck {
-    /// That of a played run.
+    /// The randomness of a replayed run.
     pub(super) fn played(chance: Chance) -> Self {
         Self::Played {
             chance,
@@ -93,7 +94,7 @@ impl Luck {
         }
     }
 
-    /// The chance of one matter.
+    /// The random stream for one purpose.
     pub(super) fn of(&mut self, matter: Matter) -> Draws<'_> {
         match self {
             Self::Drawn { rng, tape } => Draws::Drawn {
@@ -123,7 +124,7 @@ impl Luck {
     }
 }
 
-/// Numbers that chance decides.
+/// A handle to one random stream.
 pub(super) enum Draws<'a> {
     Drawn {
         rng: &'a mut ChaCha8Rng,

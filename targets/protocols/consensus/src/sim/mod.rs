@@ -1,14 +1,14 @@
-//! A deterministic simulator: a whole cluster with its network, disks, clocks and clients in one thread, under
-//! virtual time. All that is random comes from one seed, so a failing seed fails again, byte for byte.
+//! A deterministic simulator. It runs a cluster with its network, disks, clocks and clients on one thread, in
+//! virtual time. All randomness derives from one seed, so a failing seed reproduces exactly.
 //!
-//! A run has two phases (as TigerBeetle's simulator does). In the *safety* phase messages are delayed, lost,
-//! repeated and overtaken, nodes crash and forget what was not synced, pause, and run on clocks of their own,
-//! and the network is cut; [`invariants`] are checked after every step. Then everything heals, and in the
+//! A run has two phases, as in TigerBeetle's simulator. In the *safety* phase, messages are delayed, dropped,
+//! duplicated and reordered, the network is partitioned, clocks drift, and nodes pause, or crash and lose
+//! unsynced writes. The [`invariants`] are checked after every step. Then all faults heal, and in the
 //! *liveness* phase every client must be served again.
 //!
-//! What was drawn can be played again with less in it ([`play`]).
+//! A recorded run can be replayed with some of its faults or requests removed ([`play`]).
 //!
-//! The clients are the caller's ([`Clients`]): it generates their requests and judges their history.
+//! The caller supplies the [`Clients`], generates their requests and checks their history.
 
 mod begin;
 mod clients;

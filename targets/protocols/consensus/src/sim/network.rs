@@ -1,4 +1,4 @@
-//! A network that delays, loses, repeats and reorders, and that can be cut.
+//! A simulated network that delays, drops, duplicates and reorders messages, and can be partitioned.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
@@ -6,20 +6,20 @@ use rand_chacha::rand_core::Rng;
 use crate::NodeId;
 use crate::sim::luck::Draws;
 
-/// How bad a network is. Probabilities are in parts per million, times in microseconds.
+/// The network's delays and fault rates. Probabilities are in parts per million, and times in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NetworkConditions {
-    /// The least delay of a message.
+    /// The minimum delay of a message.
     pub delay_us_min: u64,
-    /// The greatest delay of an ordinary message.
+    /// The maximum delay of an ordinary message.
     pub delay_us_max: u64,
-    /// How likely a message takes far longer, so that later ones overtake it.
+    /// The probability that a message is delayed much longer, so that later ones overtake it.
     pub straggler_ppm: u32,
-    /// The greatest delay of such a message.
+    /// The maximum delay of such a message.
     pub straggler_us_max: u64,
-    /// How likely a message is lost.
+    /// The probability that a message is dropped.
     pub loss_ppm: u32,
-    /// How likely a message arrives twice.
+    /// The probability that a message is duplicated.
     pub duplication_ppm: u32,
 }
 
@@ -34,7 +34,7 @@ impl NetworkConditions {
         duplication_ppm: 0,
     };
 
-    /// The same delays, but every message arrives, and once.
+    /// The same ordinary delays, but without loss, duplication or stragglers.
     pub(super) fn lossless(self) -> Self {
         Self {
             straggler_ppm: 0,
@@ -44,7 +44,7 @@ impl NetworkConditions {
         }
     }
 
-    /// Conditions drawn for one run: from nearly healthy to dreadful.
+    /// Generates the conditions of one run, from nearly healthy to severely degraded.
     pub(super) fn draw(rng: &mut ChaCha8Rng) -> Self {
         let mut pick = |choices: &[u32]| choices[rng.next_u32() as usize % choices.len()];
         Self {
@@ -62,9 +62,9 @@ impl NetworkConditions {
 #[derive(Debug)]
 pub(super) struct Network {
     pub(super) conditions: NetworkConditions,
-    /// By receiver: the senders, as bits, from which it gets nothing.
+    /// For each receiver, the bit set of senders whose messages are dropped.
     drops: Vec<u64>,
-    /// By sender: until when nothing that it sends arrives.
+    /// For each sender, the time until which its messages are held back.
     held_until_us: Vec<u64>,
 }
 
@@ -79,7 +79,7 @@ impl Network {
         }
     }
 
-    /// When the copies of a message that `from` sends now arrive: none, one or two of them.
+    /// The arrival times of the zero, one or two copies of a message that `from` sends now.
     pub(super) fn arrivals(&self, from: NodeId, luck: &mut Draws<'_>, now_us: u64) -> [Option<u64>; 2] {
         let now_us = now_us.max(self.held_until_us[usize::from(from.0) - 1]);
         let conditions = &self.conditions;
@@ -108,12 +108,12 @@ impl Network {
         self.drops[usize::from(to.0) - 1] & bit(from) != 0
     }
 
-    /// From now on `to` gets nothing from `from`.
+    /// Drops all messages from `from` to `to`.
     pub(super) fn cut(&mut self, from: NodeId, to: NodeId) {
         self.drops[usize::from(to.0) - 1] |= bit(from);
     }
 
-    /// Until then nothing arrives that `from` sends, and then all of it.
+    /// Holds back all messages from `from` until `until_us`.
     pub(super) fn hold(&mut self, from: NodeId, until_us: u64) {
         self.held_until_us[usize::from(from.0) - 1] = until_us;
     }

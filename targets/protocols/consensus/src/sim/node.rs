@@ -1,5 +1,4 @@
-//! One simulated node: the core with its state machine, disk, clock and connected clients. It keeps the duties
-//! of a host, but does not know of time or of the rest of the cluster.
+//! The state of one simulated node: its core, state machine, disk, clock and connected clients.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,31 +10,31 @@ pub(super) struct Node<P: Protocol, S> {
     pub(super) id: NodeId,
     pub(super) clock: Clock,
     pub(super) disk: Disk<P::Record>,
-    /// The life that it is in, or was last.
+    /// The current or most recent incarnation.
     pub(super) incarnation: Incarnation,
-    /// None while it is down.
+    /// `None` while the node is down.
     pub(super) life: Option<Life<P, S>>,
-    /// Until when it stands still.
+    /// The node is paused until this time.
     pub(super) paused_until_us: u64,
-    /// Until when it lies.
+    /// The node is Byzantine until this time.
     pub(super) lies_until_us: u64,
     pub(super) traitor: Traitor<P::Message>,
 }
 
-/// What a crash takes away.
+/// The volatile state, which a crash destroys.
 pub(super) struct Life<P: Protocol, S> {
     pub(super) core: P,
     pub(super) machine: S,
-    /// Messages that wait for the disk, by position.
+    /// Messages that are waiting for a disk sync, by position.
     pub(super) held: VecDeque<(u64, Vec<Outgoing<P::Message>>)>,
-    /// The position up to which all is on disk.
+    /// All records up to this position are durable.
     pub(super) persisted: u64,
-    /// The client threads that wait for an answer, by request number.
+    /// The client threads that are waiting for a response, by request sequence number.
     pub(super) pending: BTreeMap<u64, usize>,
     pub(super) requests: u64,
     /// The virtual time of the earliest wake-up in the queue.
     pub(super) wake_at_us: u64,
-    /// What the core had promised when it was last looked at; the greatest there is before that.
+    /// The term of the core's promise when it was last inspected, or `u64::MAX` before the first inspection.
     pub(super) promised: u64,
 }
 

@@ -1,4 +1,4 @@
-//! The queue of events, by virtual time; at one moment, in the order in which they were put in.
+//! The event queue, ordered by virtual time and then by insertion order.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -1,4 +1,5 @@
-//! A run that is played as it is written down, instead of being drawn from a seed: what befalls whom, and when.
+//! An explicit description of a run, including the time and targets of each fault. It is replayed instead of
+//! generated from a seed.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,28 +8,28 @@ use crate::sim::begin::HEALTHY_SYNC_US;
 use crate::sim::luck::Chance;
 use crate::sim::network::NetworkConditions;
 
-/// What a fault does, with nothing left to chance.
+/// A fault with all random choices resolved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Blow {
-    /// What the first node of each pair sends to the second is lost. It takes the place of the cut before.
+    /// Drops messages from the first node of each pair to the second. Replaces any earlier partition.
     Cut(Vec<(NodeId, NodeId)>),
-    /// What the node sends arrives only when that is over.
+    /// Delays the node's outgoing messages until the fault ends.
     Hold(NodeId),
     /// The node loses power.
     Crash(NodeId),
-    /// The node stands still.
+    /// The node is paused.
     Pause(NodeId),
-    /// The leader is told to hand over to this node.
+    /// Asks the leader to transfer leadership to this node.
     Transfer(NodeId),
-    /// The leader is told that these are the members.
+    /// Asks the leader to change the membership to these nodes.
     Members(Vec<NodeId>),
-    /// The node tells each other node something else.
+    /// The node is Byzantine, and sends conflicting messages to different nodes.
     Lie(NodeId),
 }
 
 impl Blow {
-    /// All nodes that it names.
+    /// All nodes that the fault names.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeId> {
         match self {
@@ -43,58 +44,58 @@ impl Blow {
     }
 }
 
-/// A fault as it struck. Times are virtual microseconds.
+/// An injected fault with its timing. Times are virtual microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Struck {
-    /// When.
+    /// The injection time.
     pub at_us: u64,
-    /// How long it lasts; 0 for what is only said to the leader.
+    /// The duration, or 0 for an administrative request to the leader.
     pub lasts_us: u64,
-    /// What it does.
+    /// The fault.
     #[serde(flatten)]
     pub blow: Blow,
 }
 
-/// A node's clock.
+/// The initial state of a node's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockStart {
-    /// What it shows when virtual time begins, microseconds.
+    /// The clock's reading at virtual time 0, in microseconds.
     pub shown_us: u64,
-    /// How far it runs in a million microseconds.
+    /// The clock's rate, in local microseconds per million virtual microseconds.
     pub rate_ppm: u64,
 }
 
-/// What a run is made of, beside its size, its clients and their requests.
+/// Everything that determines a run, except for its size, its clients and their requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script {
     /// The network between the nodes.
     pub conditions: NetworkConditions,
-    /// The most that a disk takes to sync, microseconds.
+    /// The maximum disk sync latency in microseconds.
     pub sync_us_max: u64,
-    /// The clock of each node, at least.
+    /// One clock per node. Extra entries are ignored.
     pub clocks: Vec<ClockStart>,
-    /// Whether whoever is elected has the slowest clock of all, and the others the fastest.
+    /// Whether each new leader gets the slowest clock, and the other nodes the fastest.
     pub slow_leaders: bool,
-    /// The faults, in the order in which they strike.
+    /// The faults in order of injection.
     pub faults: Vec<Struck>,
     /// When everything heals.
     pub heal_us: u64,
-    /// What decides the rest.
+    /// The source of all remaining randomness.
     pub chance: Chance,
 }
 
 impl Script {
-    /// Messages are only delayed a little.
+    /// Removes all network faults except short delays.
     pub fn calm_network(&mut self) {
         self.conditions = NetworkConditions::HEALTHY;
     }
 
-    /// Disks sync at once.
+    /// Gives disks the latency of a healthy disk.
     pub fn calm_disks(&mut self) {
         self.sync_us_max = HEALTHY_SYNC_US;
     }
 
-    /// Clocks run as fast as virtual time.
+    /// Removes clock drift.
     pub fn calm_clocks(&mut self) {
         self.slow_leaders = false;
         for clock in &mut self.clocks {

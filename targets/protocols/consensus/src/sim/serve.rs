@@ -1,4 +1,4 @@
-//! The clients' side of the simulated cluster, and its administrator.
+//! The clients and the administrator of the simulated cluster.
 
 use crate::sim::clients::{ClientOutcome, ClientRequest, Clients, Next};
 use crate::sim::invariants::Broken;
@@ -7,12 +7,12 @@ use crate::sim::node::{Life, Node};
 use crate::sim::world::{Administration, Event, Input, Simulated, World};
 use crate::{Incarnation, NodeId, Refusal, StateMachine};
 
-/// A client whose node is down or refused it waits at least so long before it tries again.
+/// The minimum delay before a client retries after its node was down or rejected the request.
 const RETRY_US: u64 = 20_000;
-/// How often the administrator of the healed cluster sees to its membership.
+/// How often the administrator checks the membership of the healed cluster.
 const ADMINISTER_US: u64 = 500_000;
 
-/// A request on its way from a client to its node.
+/// A request in flight from a client to its node.
 pub(super) struct Asked<M> {
     pub(super) node: NodeId,
     incarnation: Incarnation,
@@ -65,8 +65,8 @@ where
         })
     }
 
-    /// A request reaches its node. One that stands still finds it in its socket when it goes on, though the client
-    /// may have given up long before.
+    /// Delivers a request to its node. A paused node reads it from its socket when it resumes, even if the
+    /// client has timed out by then.
     pub(super) fn request(&mut self, asked: Asked<P::ReadMode>) -> Result<(), Broken> {
         if let Some(until_us) = self.paused(asked.node) {
             self.queue.put(until_us, Event::Request(asked));
@@ -78,12 +78,12 @@ where
         self.step(asked.node, Input::Request(asked.seq, asked.request))
     }
 
-    /// The node that a thread asks next.
+    /// The node for a thread's next request.
     fn node_of(&self, thread: usize) -> NodeId {
         self.nodes[self.clients.node(thread, self.nodes.len())].id
     }
 
-    /// A thread's op ended, unless it had given up on it.
+    /// Completes a thread's operation, unless it has already timed out.
     pub(super) fn complete(&mut self, thread: usize, outcome: ClientOutcome) {
         let state = &mut self.threads[thread];
         if !state.waiting {
@@ -92,7 +92,8 @@ where
         state.waiting = false;
         let mut think_us_max = self.config.think_us_max;
         if self.healed {
-            // However seldom clients ask, each must have the time for the answers that it is to get.
+            // Cap the think time, so that every client can get its required responses within the liveness
+            // phase.
             think_us_max = think_us_max.min(self.config.liveness_us / 8);
         }
         let mut pause_us = self.luck.of(Matter::Pauses(thread)).next_u64() % (think_us_max + 1);
@@ -104,7 +105,7 @@ where
             }
             ClientOutcome::Refused(_) => pause_us += RETRY_US,
         }
-        // What it gave up on, or was refused, must not answer its next op.
+        // A late response to a timed-out or rejected request must not complete the next operation.
         let node = self.threads[thread].node;
         if let Some(life) = &mut self.node(node).life {
             life.pending.retain(|_, waiting| *waiting != thread);
@@ -115,7 +116,7 @@ where
         self.ask_next(thread, pause_us);
     }
 
-    /// Lets a thread ask when it wants to; a pause is as long as it says here.
+    /// Schedules a thread's next invocation, with `pause_us` as the think time.
     fn ask_next(&mut self, thread: usize, pause_us: u64) {
         let at_us = match self.clients.next(thread) {
             Next::AfterAPause => self.now_us + pause_us,
@@ -125,7 +126,7 @@ where
         self.queue.put(at_us, Event::Invoke { thread });
     }
 
-    /// Gives the healed cluster all its members back.
+    /// Restores the full membership of the healed cluster.
     pub(super) fn restore_membership(&mut self) -> Result<(), Broken> {
         let all: Vec<NodeId> = (1..=self.config.nodes_in_all()).map(NodeId).collect();
         let (voters, observers) = all.split_at(self.config.nodes.into());
@@ -152,13 +153,13 @@ where
         leading.max().map(|(_, id)| id)
     }
 
-    /// Whether a thread has all that it needs of the healed cluster.
+    /// Whether a thread meets the liveness condition.
     pub(super) fn is_served(&self, thread: usize) -> bool {
         let answers = self.threads[thread].answers_after_healing;
         self.clients.is_served(thread, answers)
     }
 
-    /// Who was not served although everything had healed.
+    /// Describes a liveness failure: how many clients were not served after healing, and each node's status.
     pub(super) fn describe_who_waits(&self) -> String {
         let all = self.threads.len();
         let waiting = (0..all).filter(|thread| !self.is_served(*thread)).count();

@@ -1,8 +1,9 @@
-//! What a run showed of the protocol's behaviour. A search looks for runs that show something rare.
+//! Observations of protocol behavior, used as coverage. A search prefers runs with rare observations.
 //!
-//! A sight is one of three things: how two nodes stand to each other, a message that reaches a node, or an answer that reaches a client.
-//! Terms and places in logs count only by their order, and nodes have no names, so one situation gives one sight in every run. Each sight tells
-//! few things: one that told all of a cluster would be new in every run.
+//! An observation is the relation between the states of two nodes, a message delivery, or a response to a
+//! client. It contains only the relative order of terms and log positions, and no node IDs, so a situation
+//! yields the same observation in every run. Each is deliberately coarse, because an observation of the
+//! entire cluster state would be new in every run.
 
 use std::hash::{Hash, Hasher as _};
 use std::mem;
@@ -15,60 +16,60 @@ use crate::{CatchUp, Inspect, NodeId, Role, Status};
 /// What a node is doing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Doing {
-    /// None while it is down.
+    /// `None` while the node is down.
     role: Option<Role>,
     has_leader: bool,
-    /// Whether it has known of no leader since it started.
+    /// Whether the node has known no leader since it started.
     is_new: bool,
     catch_up: CatchUp,
 }
 
-/// Where a node stands. It changes with faults and elections, and not with every write.
+/// A summary of a node's state. It changes with faults and elections, but not with every write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Standing {
     doing: Doing,
     term: u64,
     promised: u64,
-    /// The term of the last entry of its log.
+    /// The term of the last log entry.
     last_term: u64,
-    /// The term of the last entry that it knows to be committed.
+    /// The term of the last entry known to be committed.
     committed_term: u64,
-    /// Whom it takes to have a vote, as bits.
+    /// The voters in the node's configuration, as a bit set.
     voters: u64,
 }
 
-/// What is known of a node.
+/// The last observed state of a node.
 #[derive(Clone, Copy, Debug, Default)]
 struct Known {
     standing: Standing,
-    /// Where its log ends.
+    /// The last log position.
     last: u64,
-    /// Up to where it is committed.
+    /// The last committed position.
     committed: u64,
 }
 
-/// A request that is under way.
+/// A pending request.
 #[derive(Clone, Copy, Debug)]
 struct Asked {
-    /// Whether it writes, or in which mode it reads.
+    /// A hash of the request type: a write, or a read and its mode.
     how: u64,
-    /// The latest terms that any node was in, had logged something of, and had committed something of, when it was asked.
+    /// The highest current term, last log term and committed term across all nodes at invocation.
     latest_terms: [u64; 3],
 }
 
-/// The sights of one run.
+/// The observations of one run.
 #[derive(Debug)]
 pub(super) struct Sights {
-    /// By node; none where nobody wants to know.
+    /// Indexed by node. Empty if observations are disabled.
     nodes: Vec<Known>,
-    /// By client thread.
+    /// Keyed by client thread.
     asked: FxHashMap<usize, Asked>,
-    /// Each as a number that means the same in every run of a protocol.
+    /// The observations, as hashes that are stable across runs of a protocol.
     seen: FxHashSet<u64>,
 }
 
 impl Sights {
-    /// Of so many nodes, if they are `wanted`.
+    /// A collector for `nodes` nodes, which records nothing unless `wanted`.
     pub(super) fn new(nodes: u16, wanted: bool) -> Self {
         Self {
             nodes: vec![Known::default(); if wanted { nodes.into() } else { 0 }],
@@ -81,7 +82,7 @@ impl Sights {
         !self.nodes.is_empty()
     }
 
-    /// Looks at a node that has made a step.
+    /// Observes a node after a step.
     pub(super) fn look(&mut self, id: NodeId, status: &Status, core: &impl Inspect) {
         let Some(known) = self.nodes.get_mut(place(id)) else {
             return;
@@ -98,7 +99,8 @@ impl Sights {
             promised: core.promise().term,
             ..before
         };
-        // What has gone into a snapshot is taken to be of the term that was seen last. Paxos gives a chosen slot a term above all.
+        // A compacted entry is assumed to have the last observed term. Paxos gives a chosen slot the maximum
+        // ballot, so clamp it.
         let term_at = |position, or| {
             core.entry(position)
                 .map_or(or, |entry| entry.term.min(status.term))
@@ -114,7 +116,7 @@ impl Sights {
         self.stands(id, now);
     }
 
-    /// Notes that a node is down.
+    /// Records that a node is down.
     pub(super) fn crashed(&mut self, id: NodeId) {
         if let Some(known) = self.nodes.get(place(id)) {
             let down = Standing {
@@ -135,7 +137,7 @@ impl Sights {
         }
     }
 
-    /// Notes that a node hears a message that was sent in the term `sent_in`.
+    /// Records that a node received a message that was sent in the term `sent_in`.
     pub(super) fn hear<M>(&mut self, at: NodeId, message: &M, sent_in: u64) {
         if let Some(known) = self.nodes.get(place(at)) {
             let Standing { doing, term, .. } = known.standing;
@@ -146,7 +148,7 @@ impl Sights {
         }
     }
 
-    /// Notes that a client asks something.
+    /// Records a client request.
     pub(super) fn ask<M>(&mut self, thread: usize, request: &ClientRequest<M>) {
         if !self.are_wanted() {
             return;
@@ -169,7 +171,7 @@ impl Sights {
         self.asked.insert(thread, asked);
     }
 
-    /// Notes that a client was served in this term.
+    /// Records that a client was served in `term`.
     pub(super) fn serve(&mut self, thread: usize, term: u64) {
         if let Some(asked) = self.asked.remove(&thread) {
             let lag = asked.latest_terms.map(|latest| term.cmp(&latest));
@@ -177,7 +179,7 @@ impl Sights {
         }
     }
 
-    /// Each once, in order.
+    /// The distinct observations, sorted.
     pub(super) fn into_all(self) -> Vec<u64> {
         let mut all: Vec<u64> = self.seen.into_iter().collect();
         all.sort_unstable();
@@ -185,7 +187,8 @@ impl Sights {
     }
 }
 
-/// How one node stands to another: in what they do, whom they take to vote, how far each has come in its term, and in their logs.
+/// Hashes the relation between two nodes in four aspects: activity, voters, progress within the term, and
+/// logs.
 fn relations(one: &Known, other: &Known) -> [u64; 4] {
     let (a, b) = (one.standing, other.standing);
     let terms = (a.term.cmp(&b.term), a.promised.cmp(&b.promised));
@@ -261,7 +264,8 @@ mod tests {
             &known(Role::Follower, 35, (12, 70), (12, 50)),
         );
         assert_eq!(early, late);
-        // Figure 8 of the Raft paper: the other has an entry of a later term than what the leader has committed.
+        // Figure 8 of the Raft paper: the follower has an entry from a later term than the leader's last
+        // committed entry.
         let overtaken = relations(
             &known(Role::Leader, 4, (2, 9), (2, 9)),
             &known(Role::Follower, 3, (3, 7), (1, 5)),

@@ -1,4 +1,4 @@
-//! Carrying out the planned faults, and healing them.
+//! Injects and heals faults.
 
 use crate::sim::begin::HEALTHY_SYNC_US;
 use crate::sim::clients::Clients;
@@ -57,14 +57,15 @@ where
         self.faults.push(FaultRecord { planned, nodes });
     }
 
-    /// `node` was elected, or may be about to vote: lets strike within moments what lies in wait for that.
+    /// Called when `node` was elected or may be about to vote. Schedules the run's triggered fault if it
+    /// matches.
     pub(super) fn spring(&mut self, waits_for_it: impl Fn(FaultKind) -> bool, node: NodeId) {
         if let Some(kind) = self.temper.ambush.filter(|kind| waits_for_it(*kind)) {
             self.lie_in_wait(kind, node);
         }
     }
 
-    /// Lets a fault strike `node` within moments, or spares it.
+    /// Schedules a fault on `node` after a short random delay, or randomly skips it.
     fn lie_in_wait(&mut self, kind: FaultKind, node: NodeId) {
         const MOMENTS_US: [u64; 3] = [500, 5_000, 50_000];
         const LENGTHS_US: [u64; 3] = [20_000, 300_000, 1_000_000];
@@ -74,7 +75,7 @@ where
             luck.next_u64() % bound
         };
         let (moment_us, lasts_us) = (below(&MOMENTS_US), 1_000 + below(&LENGTHS_US));
-        // A cluster whose every leader is struck would do nothing else; votes are struck one by one.
+        // A cluster would make no progress if every leader were hit. Faults on voters are never skipped.
         let spared = kind != FaultKind::BlinkVoter && luck.next_u32().is_multiple_of(2);
         if !self.healed && !spared {
             let fault = PlannedFault {
@@ -86,7 +87,7 @@ where
         }
     }
 
-    /// A fault that lay in wait for `node` strikes.
+    /// Injects a fault that `node` triggered.
     pub(super) fn ambush(&mut self, fault: PlannedFault, node: NodeId) {
         if self.healed {
             return;
@@ -99,7 +100,7 @@ where
         self.record_fault(fault, nodes);
     }
 
-    /// A node loses power, and has it back at once.
+    /// Crashes a node and restarts it almost immediately.
     fn blink(&mut self, node: NodeId) -> Vec<NodeId> {
         const BACK_WITHIN_US: u64 = 1_000;
         self.crash(node);
@@ -108,13 +109,13 @@ where
         vec![node]
     }
 
-    /// A node that has lost power gets it back.
+    /// Schedules the restart of a crashed node.
     fn back_after(&mut self, node: NodeId, lasts_us: u64) {
         self.note(lasts_us, Blow::Crash(node));
         self.queue.put(self.now_us + lasts_us, Event::Restart { node });
     }
 
-    /// Writes down what befalls somebody now.
+    /// Records a fault that is injected now.
     fn note(&mut self, lasts_us: u64, blow: Blow) {
         self.struck.push(Struck {
             at_us: self.now_us,
@@ -123,7 +124,7 @@ where
         });
     }
 
-    /// A fault of a script strikes.
+    /// Injects a fault from a script.
     pub(super) fn strike_again(&mut self, struck: &Struck) -> Result<(), Broken> {
         let lasts_us = struck.lasts_us;
         self.trace
@@ -157,7 +158,7 @@ where
         self.current_leader().unwrap_or(random)
     }
 
-    /// Cuts the network. A new partition takes the place of the one before.
+    /// Partitions the network, replacing any earlier partition.
     fn cut(&mut self, fault: PlannedFault) -> Vec<NodeId> {
         let (shuffled, leader) = (self.shuffled(Matter::Faults), self.current_leader());
         let (about, pairs) = cut_pairs(fault.kind, &shuffled, leader);
@@ -190,7 +191,7 @@ where
         };
         for node in &nodes {
             self.crash(*node);
-            // Restarts do not come all at once.
+            // Stagger the restarts.
             let apart_us = self.luck.of(Matter::Faults).next_u64() % 200_000;
             self.back_after(*node, fault.lasts_us + apart_us);
         }
@@ -211,7 +212,7 @@ where
         self.note(lasts_us, Blow::Pause(id));
     }
 
-    /// What a node sends is held back.
+    /// Delays a node's outgoing messages.
     fn hold_back(&mut self, fault: PlannedFault) -> Vec<NodeId> {
         let id = match fault.kind {
             FaultKind::HoldLeader => self.leader_or_random(),
@@ -226,7 +227,7 @@ where
         self.note(lasts_us, Blow::Hold(id));
     }
 
-    /// The traitors lie: whoever they are in this run, it is always they.
+    /// Starts a Byzantine fault. The same nodes are Byzantine throughout a run.
     fn betray(&mut self, fault: PlannedFault) -> Vec<NodeId> {
         if self.traitors.is_empty() {
             let mut voters = self.shuffled(Matter::Faults);
@@ -256,7 +257,7 @@ where
                 1_000_000 + drift_ppm
             };
             self.node(id).clock.set_rate(now_us, rate_ppm);
-            // What was to wake a slower clock comes too late for a faster one.
+            // A wake-up that was scheduled for a slower clock is too late for a faster one.
             if let Some(life) = &mut self.node(id).life {
                 life.wake_at_us = u64::MAX;
             }
@@ -293,7 +294,7 @@ where
         Ok(nodes)
     }
 
-    /// An administrator asks something of the leader, if there is one that hears it.
+    /// Sends an administrative request to the leader, if there is one and it is not paused.
     fn administer(&mut self, administration: Administration) -> Result<(), Broken> {
         self.note(
             0,

@@ -1,4 +1,4 @@
-//! The record of a run, a line an event, for those who want to read it or to compare two runs.
+//! The trace of a run, with one line per event, for debugging and for comparing runs.
 
 use std::fmt;
 
@@ -33,10 +33,11 @@ impl Trace {
     }
 }
 
-/// So many numbers of a list are told.
+/// The maximum number of list elements to print.
 const NUMBERS_TOLD: usize = 12;
 
-/// A text in which long lists of numbers are cut short. Commands and snapshots are bytes, and a snapshot has thousands of them.
+/// Truncates long lists of numbers. Commands and snapshots are byte arrays, and a snapshot has thousands of
+/// bytes.
 fn without_long_lists(text: &str) -> String {
     let is_numbers = |list: &str| {
         list.bytes()

@@ -1,4 +1,4 @@
-//! The simulated cluster: one queue of events, carried out one by one.
+//! The simulated cluster and its event loop.
 
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use crate::sim::sights::Sights;
 use crate::sim::trace::Trace;
 use crate::{Incarnation, Inspect, NodeId, Protocol, Refusal, StateMachine, Time};
 
-/// A run with more events than this for each node and second is going round in circles: ordinary ones have some
-/// hundreds.
+/// A run with more events than this per node per second is considered livelocked. Normal runs have a few
+/// hundred.
 const EVENTS_PER_NODE_SECOND_MAX: u64 = 10_000;
 
 /// A protocol that the simulator can run.
@@ -31,31 +31,31 @@ impl<P: Protocol + Inspect> Simulated for P {}
 /// How a simulated run failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// An invariant was broken.
+    /// An invariant was violated.
     Invariant(Broken),
     /// The healed cluster did not serve its clients.
     Stuck(String),
-    /// The core panicked: an assertion of its own failed.
+    /// The core panicked, for example on a failed assertion.
     Panicked(String),
 }
 
-/// What a run amounted to.
+/// Statistics of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Virtual time, microseconds.
     pub virtual_us: u64,
-    /// Events carried out.
+    /// Events processed.
     pub events: u64,
     /// Requests that got a result.
     pub answers: u64,
-    /// Terms or epochs that somebody led.
+    /// Terms or epochs that had a leader.
     pub elections: u64,
 }
 
-/// A node that was elected to a term that nobody had led before.
+/// The election of a leader in a new term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Led {
-    /// When it was seen to lead, virtual microseconds.
+    /// When the node was first observed as leader, in virtual microseconds.
     pub at_us: u64,
     /// The node.
     pub node: NodeId,
@@ -74,15 +74,15 @@ pub struct Outcome {
     pub conditions: NetworkConditions,
     /// The faults as they happened.
     pub faults: Vec<FaultRecord>,
-    /// Who was elected.
+    /// The leader elections.
     pub led: Vec<Led>,
-    /// What plays the run again, if that was to be recorded.
+    /// A script that replays the run, if recording was enabled.
     pub script: Option<Script>,
-    /// Figures.
+    /// Statistics.
     pub stats: Stats,
-    /// What it showed of the protocol, each thing once and as a number; none where nobody wanted to know.
+    /// The distinct observations of protocol behavior, as hashes. Empty unless they were requested.
     pub sights: Vec<u64>,
-    /// The events, a line each, if they were wanted.
+    /// The events, one per line, if tracing was enabled.
     pub trace: Option<String>,
 }
 
@@ -91,7 +91,7 @@ pub(super) enum Event<M, R> {
         from: NodeId,
         to: NodeId,
         message: M,
-        /// The sender's term, where sights are wanted.
+        /// The sender's term, if observations are enabled.
         sent_in: u64,
     },
     Wake {
@@ -131,7 +131,7 @@ pub(super) enum Event<M, R> {
     GiveUp,
 }
 
-/// What is fed to a core.
+/// An input to a core.
 pub(super) enum Input<P: Protocol> {
     Tick,
     Receive(NodeId, P::Message),
@@ -140,7 +140,7 @@ pub(super) enum Input<P: Protocol> {
     Admin(Administration),
 }
 
-/// What an administrator asks of a core.
+/// An administrative request to a core.
 pub(super) enum Administration {
     ChangeMembers(Vec<NodeId>),
     Transfer(NodeId),
@@ -149,9 +149,9 @@ pub(super) enum Administration {
 /// A client thread.
 #[derive(Clone, Debug)]
 pub(super) struct Thread {
-    /// The node that it asked last.
+    /// The node that received the thread's last request.
     pub(super) node: NodeId,
-    /// Counts its ops; the timeout of an earlier one is void.
+    /// The number of operations invoked. Used to ignore the timeout of an earlier one.
     pub(super) op: u64,
     pub(super) waiting: bool,
     pub(super) answers_after_healing: u32,
@@ -171,10 +171,10 @@ impl Thread {
 pub(super) struct World<'a, P: Simulated, S, C: ?Sized> {
     pub(super) config: &'a SimConfig,
     pub(super) options: P::Options,
-    /// What every state machine begins with.
+    /// The initial state of every state machine.
     pub(super) blank: &'a S,
     pub(super) luck: Luck,
-    /// What the run began with.
+    /// The run's initial script.
     script: Script,
     pub(super) now_us: u64,
     pub(super) queue: EventQueue<Event<P::Message, P::ReadMode>>,
@@ -185,11 +185,11 @@ pub(super) struct World<'a, P: Simulated, S, C: ?Sized> {
     pub(super) threads: Vec<Thread>,
     pub(super) healed: bool,
     pub(super) faults: Vec<FaultRecord>,
-    /// The same, with nothing left to chance.
+    /// The same faults, with all random choices resolved.
     pub(super) struck: Vec<Struck>,
     pub(super) led: Vec<Led>,
     pub(super) temper: Temper,
-    /// Who lies in this run, once somebody has.
+    /// The Byzantine nodes of this run, chosen at the first Byzantine fault.
     pub(super) traitors: Vec<NodeId>,
     pub(super) sights: Sights,
     pub(super) trace: Trace,
@@ -197,13 +197,13 @@ pub(super) struct World<'a, P: Simulated, S, C: ?Sized> {
     pub(super) invariants: Invariants,
     pub(super) sync_us_max: u64,
     pub(super) highest_term_led: u64,
-    /// Whether a core is at work: a panic is then its own.
+    /// Whether a core is executing, in which case a panic is attributed to it.
     pub(super) in_core: bool,
     events_max: u64,
 }
 
-/// Runs a cluster under `seed` until every client was served after the last fault, or something failed. Every node begins with the
-/// state machine `blank`, and after a restart again.
+/// Simulates a cluster from `seed` until every client has been served after the last fault, or the run fails.
+/// Every node starts and restarts with the state machine `blank`.
 pub fn simulate<P, S, C>(
     seed: u64,
     config: &SimConfig,
@@ -220,8 +220,8 @@ where
     run::<P, S, C>(beginning, config, options, blank, clients)
 }
 
-/// Runs a cluster as a script has it, until everything has healed and every client has what it needs, or something failed. Of
-/// `config`, what the script says does not count.
+/// Replays a script until all faults have healed and every client has been served, or the run fails. The
+/// script overrides the corresponding settings in `config`.
 pub fn play<P, S, C>(
     script: &Script,
     config: &SimConfig,
@@ -250,10 +250,10 @@ where
     C: Clients<P::ReadMode> + ?Sized,
 {
     let mut world = World::<P, S, C>::new(beginning, config, options, blank, clients);
-    // What the world holds after a panic is only looked at, and never run again.
+    // After a panic, the world is only inspected and never run again.
     let failure = panic::catch_unwind(AssertUnwindSafe(|| world.run())).unwrap_or_else(|panic| {
         if !world.in_core {
-            // The simulator's own fault, or the clients', and no finding about the protocol.
+            // A bug in the simulator or the clients, not a finding about the protocol.
             panic::resume_unwind(panic);
         }
         Some(Failure::Panicked(describe_panic(panic.as_ref())))

@@ -1,5 +1,6 @@
-//! Delivery order: in one life a node applies commands in ascending order, and none at or below what a snapshot that it
-//! started from stands for (Raft §5.3; DSN paper, §III, "total order"). Where commands may overtake each other it applies none twice.
+//! Delivery order: within an incarnation, a node applies commands in ascending version order, and none that a
+//! restored snapshot already covers (Raft §5.3; ZAB's DSN paper, §III, "total order"). If the protocol allows
+//! out-of-order application, no command is applied twice.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +11,10 @@ use crate::{NodeId, Version, Words};
 pub(super) struct DeliveryOrder {
     words: Words,
     in_order: bool,
-    /// By node: the last version that its state machine has taken in, in this life; that of the snapshot where commands may overtake
-    /// each other.
+    /// For each node, the last version applied in this incarnation. With out-of-order application, the
+    /// version of the restored snapshot.
     last: Vec<Version>,
-    /// By node, where they may: what was applied since.
+    /// For each node, with out-of-order application, the versions applied since that snapshot.
     since: Vec<BTreeSet<Version>>,
 }
 
@@ -27,12 +28,12 @@ impl DeliveryOrder {
         }
     }
 
-    /// The node starts from nothing.
+    /// Resets a crashed node to the empty state.
     pub(super) fn crashed(&mut self, node: NodeId) {
         self.restored(node, Version(0));
     }
 
-    /// Its state is that of a snapshot.
+    /// Records that a node restored a snapshot.
     pub(super) fn restored(&mut self, node: NodeId, version: Version) {
         let place = usize::from(node.0) - 1;
         self.last[place] = version;

@@ -21,7 +21,7 @@ impl LeaderCompleteness {
         core: &C,
         committed: &Committed,
     ) -> Result<(), Broken> {
-        // What the new leader has compacted was committed, and was compared when it was.
+        // Entries that the new leader has compacted were already checked when they were committed.
         for position in core.base() + 1..=committed.last() {
             let Some(entry) = committed.get(position) else {
                 continue;

@@ -1,8 +1,9 @@
-//! Log matching: if two logs have an entry of the same position and term, they are equal up to there (Raft §5.3).
-//! In ZAB, too: whoever holds a transaction of an epoch holds all of that epoch's history before it.
+//! Log matching: if two logs have an entry with the same position and term, they are identical up to that
+//! entry (Raft §5.3). This also holds in ZAB, where a log with a transaction of some epoch contains that
+//! epoch's history up to the transaction.
 //!
-//! By induction it is enough that whoever holds an entry of some position and term holds the same one, and before
-//! it an entry of the same term.
+//! By induction, it suffices to check that all entries with the same position and term are identical, and
+//! that their predecessors have the same term.
 
 use rustc_hash::FxHashMap;
 
@@ -12,7 +13,8 @@ use crate::{EntryView, NodeId, Words};
 #[derive(Debug)]
 pub(super) struct LogMatching {
     words: Words,
-    /// By position (from 0) and term: the entry's digest, and the term of the entry before it where that was seen.
+    /// Maps a zero-based position and a term to the entry's digest and, if observed, the term of its
+    /// predecessor.
     entries: FxHashMap<(usize, u64), (u64, Option<u64>)>,
 }
 
@@ -24,7 +26,7 @@ impl LogMatching {
         }
     }
 
-    /// Checks the entries of a log from the `changed_from`-th on. Entries of term 0 were never seen.
+    /// Checks a log from index `changed_from` on. Entries of term 0 were never observed.
     pub(super) fn check(
         &mut self,
         node: NodeId,

@@ -1,5 +1,5 @@
-//! What must hold after every step of every node, one invariant a file. They see all nodes at once, as no node
-//! does.
+//! Safety invariants, one per file, that are checked after every step of every node. Unlike any node, they
+//! have a global view of the cluster.
 
 mod delivery_order;
 mod leader_completeness;
@@ -22,12 +22,12 @@ use one_leader::OneLeader;
 use primary_order::PrimaryOrder;
 use state_machine_safety::StateMachineSafety;
 
-/// An invariant that was broken.
+/// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
-    /// Its name: `one-leader`.
+    /// The invariant's name, such as `one-leader`.
     pub invariant: &'static str,
-    /// What was seen, in a sentence.
+    /// A one-sentence description of the violation.
     pub what: String,
 }
 
@@ -36,13 +36,13 @@ pub fn digest(value: &impl Hash) -> u64 {
     FxBuildHasher.hash_one(value)
 }
 
-/// The committed part of the cluster's one log, as far as anybody knows it, from position 1.
+/// The longest prefix of the replicated log that any node has known to be committed, from position 1.
 #[derive(Debug, Default)]
 struct Committed {
     entries: Vec<CommittedEntry>,
 }
 
-/// An entry, and in which term it was committed.
+/// An entry and the term in which it was committed.
 #[derive(Clone, Copy, Debug)]
 struct CommittedEntry {
     view: EntryView,
@@ -59,29 +59,29 @@ impl Committed {
     }
 }
 
-/// Whether two nodes hold the same at one place. Where each place is decided on its own, a later leader proposes again what was
-/// accepted, in a term of its own (Lamport, *Paxos Made Simple*, §2.2): nodes then hold one value by different terms.
+/// Whether two entries are the same. If each slot is decided independently, a later leader proposes an
+/// accepted value again in its own term (Lamport, *Paxos Made Simple*, §2.2), so the terms may differ.
 fn is_same(one: EntryView, other: EntryView, words: Words) -> bool {
     let terms_agree = one.term == other.term || !words.has_log_matching;
     (one.version, one.digest) == (other.version, other.digest) && terms_agree
 }
 
-/// An entry that was never seen, because a snapshot stands for it.
+/// A placeholder for an entry that was never observed, because a snapshot replaced it.
 const UNSEEN: EntryView = EntryView {
     term: 0,
     version: Version(0),
     digest: 0,
 };
 
-/// What a node looked like after its last step, so that only what changed is checked.
+/// A node's state after its previous step, so that only changes are checked.
 #[derive(Clone, Debug, Default)]
 struct LastSeen {
     stance: Option<Stance>,
-    /// Its log from position 1, so far as it was held.
+    /// The node's log from position 1, as far as it was observed.
     log: Vec<EntryView>,
 }
 
-/// Where a node stood.
+/// A node's leadership, term and commit position.
 #[derive(Clone, Copy, Debug)]
 struct Stance {
     leads: bool,
@@ -89,7 +89,7 @@ struct Stance {
     committed: u64,
 }
 
-/// All invariants, and the memory that they share.
+/// All invariants and their shared state.
 #[derive(Debug)]
 pub(super) struct Invariants {
     nodes: Vec<LastSeen>,
@@ -116,7 +116,7 @@ impl Invariants {
         }
     }
 
-    /// The node lost its memory; what it held on disk will be looked at anew.
+    /// Discards a crashed node's observed state, so that its recovered log is checked again.
     pub(super) fn crashed(&mut self, node: NodeId) {
         self.nodes[usize::from(node.0) - 1] = LastSeen::default();
         self.delivery_order.crashed(node);
@@ -138,7 +138,7 @@ impl Invariants {
         self.state_machine_safety.state_at(node, version, digest(&state))
     }
 
-    /// A node starts from a snapshot, its own or another's.
+    /// A node restored a snapshot, either its own or another node's.
     pub(super) fn restored(&mut self, node: NodeId, version: Version, state: &[u8]) -> Result<(), Broken> {
         self.delivery_order.restored(node, version);
         self.state_machine_safety.state_at(node, version, digest(&state))
@@ -165,11 +165,11 @@ impl Invariants {
             self.one_leader.elected((node, incarnation), now.term)?;
         }
         let committed_before = before.map_or(base, |before| before.committed);
-        // A suffix that was replaced by one of the same length shows in its last entry.
+        // If a suffix was replaced by one of the same length, the last entry differs.
         let last_entry = core.entry(last);
         if seen.log.len() as u64 != last || last_entry.is_some() && seen.log.last().copied() != last_entry {
             let changed_from = update_log(&mut seen.log, core, last);
-            // Before it is checked: what follows a snapshot may have come with it, in one step.
+            // Do this before the checks, because a snapshot and the entries after it can arrive in one step.
             forget_replaced(&mut seen.log, committed_before, base);
             if let Some(log_matching) = &mut self.log_matching {
                 log_matching.check(node, &seen.log, changed_from)?;
@@ -196,22 +196,21 @@ impl Invariants {
     }
 }
 
-/// Forgets what a snapshot of the leader has replaced: the node held other entries there, which it never
-/// committed.
+/// Discards the uncommitted entries that a snapshot from the leader has replaced.
 fn forget_replaced(log: &mut [EntryView], committed: u64, base: u64) {
     let from = usize::try_from(committed).unwrap_or(usize::MAX).min(log.len());
     let to = usize::try_from(base).unwrap_or(usize::MAX).clamp(from, log.len());
     log[from..to].fill(UNSEEN);
 }
 
-/// Brings the picture of a node's log up to date, and returns the first place (from 0) that changed. What the
-/// node has compacted is kept as it was last seen.
+/// Updates the copy of a node's log, and returns the first zero-based index that changed. Compacted entries
+/// are kept as last observed.
 fn update_log<C: Inspect>(log: &mut Vec<EntryView>, core: &C, last: u64) -> usize {
     let base = usize::try_from(core.base()).unwrap_or(usize::MAX);
     let last = usize::try_from(last).unwrap_or(usize::MAX);
     let known = log.len().min(last);
     log.resize(last, UNSEEN);
-    // Logs change at their ends: look back from there until nothing is new.
+    // Logs change only at the end, so scan backward until an entry is unchanged.
     let mut first = last;
     while first > base {
         let Some(view) = core.entry(first as u64) else {
@@ -226,8 +225,8 @@ fn update_log<C: Inspect>(log: &mut Vec<EntryView>, core: &C, last: u64) -> usiz
     first
 }
 
-/// Brings the picture of some places up to date. Where each is decided on its own, a log changes in its midst as well, and its
-/// end does not show that.
+/// Updates the copy at the given positions. If each slot is decided independently, a log can change in the
+/// middle without changing its last entry.
 fn look_again<C: Inspect>(log: &mut [EntryView], core: &C, places: RangeInclusive<u64>) {
     for position in places {
         let held = usize::try_from(position - 1).ok().and_then(|at| log.get_mut(at));
@@ -237,7 +236,7 @@ fn look_again<C: Inspect>(log: &mut [EntryView], core: &C, places: RangeInclusiv
     }
 }
 
-/// Raft's, for tests.
+/// Raft's terminology, for tests.
 #[cfg(test)]
 const WORDS: Words = Words {
     term: "term",

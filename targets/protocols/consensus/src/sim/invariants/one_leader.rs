@@ -1,5 +1,6 @@
-//! Election safety: at most one leader is elected in a term (Raft §5.2), or established in an epoch (ZAB). A node that restarts and is elected again in
-//! the same term is another leader: it does not know what the first one said.
+//! Election safety: at most one leader is elected in a term (Raft §5.2), or established in an epoch (ZAB). A
+//! node that is elected again in the same term after a restart counts as a second leader, because it may not
+//! remember what it sent before.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,7 @@ impl OneLeader {
         }
     }
 
-    /// Whether this life of a node leads, or led, the term.
+    /// Whether this incarnation of a node is or was the leader of `term`.
     pub(super) fn is_of(&self, term: u64, life: (NodeId, Incarnation)) -> bool {
         self.by_term.get(&term) == Some(&life)
     }

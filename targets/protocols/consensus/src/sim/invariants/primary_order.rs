@@ -1,9 +1,9 @@
-//! What a primary-backup system needs of its broadcast beyond agreement (DSN paper, §III).
+//! The properties beyond agreement that a primary-backup system requires of its broadcast (ZAB's DSN paper,
+//! §III).
 //!
-//! - *Integrity*: a log holds only what the primary of its epoch broadcast.
-//! - *Local primary order*: it holds the transactions of one primary in the order of their broadcast, and none without
-//!   those before it.
-//! - *Global primary order*: it holds nothing of an earlier primary behind anything of a later one.
+//! - *Integrity*: a log contains only transactions that the primary of their epoch broadcast.
+//! - *Local primary order*: a primary's transactions appear in broadcast order, without gaps.
+//! - *Global primary order*: an earlier primary's transactions precede those of a later primary.
 
 use rustc_hash::FxHashMap;
 
@@ -13,9 +13,9 @@ use crate::{EntryView, NodeId, Words};
 #[derive(Debug)]
 pub(super) struct PrimaryOrder {
     words: Words,
-    /// By epoch and digest: the how manieth broadcast of its primary, from 0.
+    /// Maps an epoch and a digest to the transaction's zero-based index in its primary's broadcast order.
     broadcasts: FxHashMap<(u64, u64), u64>,
-    /// By epoch: how many there were.
+    /// The number of broadcasts in each epoch.
     counts: FxHashMap<u64, u64>,
 }
 
@@ -28,8 +28,8 @@ impl PrimaryOrder {
         }
     }
 
-    /// Checks a log from the `changed_from`-th entry on. What its own node has added in an epoch that it `leads`, it
-    /// has broadcast.
+    /// Checks a log from index `changed_from` on. Entries that the node appended in an epoch that it `leads`
+    /// count as broadcast.
     pub(super) fn check(
         &mut self,
         node: NodeId,
@@ -38,7 +38,7 @@ impl PrimaryOrder {
         leads: impl Fn(u64) -> bool,
     ) -> Result<(), Broken> {
         for (at, entry) in log.iter().enumerate().skip(changed_from) {
-            // Entries of epoch 0 were never seen: a snapshot stands for them.
+            // Entries of epoch 0 were never observed, because a snapshot replaced them.
             if entry.term == 0 {
                 continue;
             }

@@ -1,5 +1,5 @@
-//! State machine safety: no two nodes commit or apply different entries at one place (Raft §5.4.3); ZAB calls it
-//! agreement and total order.
+//! State machine safety: no two nodes commit or apply different entries at the same position (Raft §5.4.3).
+//! ZAB calls this agreement and total order.
 
 use std::ops::RangeInclusive;
 
@@ -12,7 +12,7 @@ use crate::{EntryView, NodeId, Version, Words};
 pub(super) struct StateMachineSafety {
     words: Words,
     applied: FxHashMap<Version, u64>,
-    /// By version: a digest of the whole state after it.
+    /// A digest of the entire state at each version.
     states: FxHashMap<Version, u64>,
 }
 
@@ -25,8 +25,8 @@ impl StateMachineSafety {
         }
     }
 
-    /// A node in `term` knows more to be committed than before, at the positions `news`. The first to know is the
-    /// leader that committed it, in its term.
+    /// Checks the positions `news`, which a node in `term` has just learned are committed. The first node to
+    /// learn of a commit is the leader that made it, so its term is recorded as the commit's.
     pub(super) fn committed(
         &self,
         node: NodeId,
@@ -37,7 +37,7 @@ impl StateMachineSafety {
     ) -> Result<(), Broken> {
         for position in news {
             let held = usize::try_from(position - 1).ok().and_then(|at| log.get(at));
-            // What came with a snapshot was never seen in this log.
+            // Entries that arrived in a snapshot were never observed in this log.
             let Some(view) = held.copied().filter(|view| view.term != 0) else {
                 continue;
             };
@@ -73,7 +73,7 @@ impl StateMachineSafety {
         Ok(())
     }
 
-    /// A node's state at some version, as it was taken or is restored.
+    /// Checks a snapshot that a node took or restored at `version`.
     pub(super) fn state_at(&mut self, node: NodeId, version: Version, digest: u64) -> Result<(), Broken> {
         if *self.states.entry(version).or_insert(digest) == digest {
             return Ok(());
