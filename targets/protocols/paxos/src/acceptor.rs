@@ -1,4 +1,4 @@
-//! The acceptor: it promises, it accepts, and it tells neither before it is on disk (§2.5).
+//! The acceptor. It persists each promise and accepted value before it responds (§2.5).
 
 use splitbrain_consensus::NodeId;
 
@@ -7,17 +7,17 @@ use crate::message::{Message, Record, Slot, Value, Vote};
 use crate::paxos::RoleState;
 use crate::{Ballot, Mutant, Paxos};
 
-/// What an acceptor remembers for ever.
+/// An acceptor's persistent state.
 #[derive(Debug, Default)]
 pub(crate) struct Acceptor {
-    /// No earlier ballot is heeded.
+    /// Lower ballots are rejected.
     pub(crate) promised: Ballot,
-    /// What it has accepted. The learner marks there what it knows to be chosen.
+    /// The accepted proposals. The learner marks those that it knows are chosen.
     pub(crate) log: Log,
 }
 
 impl Paxos {
-    /// Promises to heed no ballot before this one.
+    /// Promises to reject ballots lower than `ballot`.
     pub(crate) fn promise(&mut self, ballot: Ballot) {
         if ballot <= self.acceptor.promised {
             return;
@@ -30,7 +30,7 @@ impl Paxos {
         }
     }
 
-    /// Phase 1b. Whoever leads or campaigns here in an earlier ballot has lost.
+    /// Phase 1b. A higher ballot preempts this node's own proposer.
     pub(crate) fn on_prepare(&mut self, from: NodeId, ballot: Ballot, first: Slot) {
         if ballot < self.acceptor.promised {
             self.refuse_ballot(from, ballot);
@@ -43,7 +43,7 @@ impl Paxos {
         self.tell_promise(from, ballot, first);
     }
 
-    /// Tells that a ballot is promised, and what was accepted before it.
+    /// Sends a `Promise` with the previously accepted proposals, once it is durable.
     pub(crate) fn tell_promise(&mut self, to: NodeId, ballot: Ballot, first: Slot) {
         let log = &self.acceptor.log;
         let promise = Message::Promise {
@@ -77,7 +77,7 @@ impl Paxos {
         self.hear_chosen(ballot, chosen);
     }
 
-    /// Accepts a value, unless that is done, or it is known to be chosen.
+    /// Accepts a value, unless the slot is compacted, known to be chosen, or already accepted in this ballot.
     pub(crate) fn accept(&mut self, slot: Slot, vote: Vote) {
         let log = &mut self.acceptor.log;
         let held = log.get(slot).map(|held| held.vote.ballot);
@@ -96,7 +96,7 @@ impl Paxos {
         log.put(slot, vote, position);
     }
 
-    /// Tells that values are accepted, once they are on disk.
+    /// Sends `Accepted` once the values are durable.
     pub(crate) fn tell_accepted(&mut self, to: NodeId, ballot: Ballot, first: Slot, count: usize) {
         let accepted = Message::Accepted { ballot, first, count };
         if self.is(Mutant::AcceptedBeforeSync) {
@@ -106,7 +106,7 @@ impl Paxos {
         }
     }
 
-    /// Tells whoever speaks for an earlier ballot of the later one, so that it gives up at once (§2.5).
+    /// Informs a proposer of a higher ballot, so that it abandons its own immediately (§2.5).
     pub(crate) fn refuse_ballot(&mut self, to: NodeId, ballot: Ballot) {
         let promised = self.acceptor.promised;
         self.out.send(to, Message::Refused { ballot, promised });

@@ -2,17 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The number of a ballot, from 1. Proposers take theirs from sets that have nothing in common (§2.2): the members take
-/// turns, so that of three the first has the ballots 1, 4, 7 and so on.
+/// A ballot number, starting at 1. Proposers use disjoint sets of ballots (§2.2), assigned round-robin: the
+/// first of three members has 1, 4, 7 and so on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Ballot(pub u64);
 
 impl Ballot {
-    /// Later than every ballot. What a node knows to be chosen it holds by this one, so that whoever asks takes it before
-    /// anything else.
+    /// Higher than every real ballot. A node stores a value that it knows is chosen under this ballot, so
+    /// that proposers prefer it to any other.
     pub const CHOSEN: Self = Self(u64::MAX);
 
-    /// The first ballot after this one that belongs to the member at `place`, from 0, among so many.
+    /// The next ballot that belongs to the member with zero-based index `place`, out of `members`.
     pub(crate) fn next_of(self, place: u64, members: u64) -> Self {
         let turn = self.0 / members * members + place + 1;
         Self(if turn > self.0 { turn } else { turn + members })

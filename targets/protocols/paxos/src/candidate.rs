@@ -1,4 +1,4 @@
-//! The proposer in phase 1: it collects promises, and with them what was accepted before.
+//! The proposer in phase 1. It collects promises and the previously accepted values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,9 +14,9 @@ use crate::{Ballot, Mutant, Paxos};
 pub(crate) struct Candidate {
     pub(crate) ballot: Ballot,
     promised_by: BTreeSet<NodeId>,
-    /// By slot: of the accepted values that were reported, that of the highest ballot.
+    /// The reported proposal with the highest ballot in each slot.
     accepted: BTreeMap<Slot, Vote>,
-    /// Somebody who promised has only a snapshot of the slots up to here.
+    /// The highest slot that any promising acceptor has compacted.
     base: Slot,
 }
 
@@ -30,7 +30,7 @@ impl Candidate {
         }
     }
 
-    /// Takes note of a promise.
+    /// Records a promise.
     fn note(&mut self, from: NodeId, base: Slot, votes: Vec<(Slot, Vote)>, mutant: Option<Mutant>) {
         self.promised_by.insert(from);
         self.base = self.base.max(base);
@@ -45,8 +45,8 @@ impl Candidate {
 }
 
 impl Paxos {
-    /// Phase 1a: asks for promises in a new ballot. The questions leave when the ballot is on disk: a restarted proposer
-    /// never uses it again.
+    /// Phase 1a: starts a new ballot. `Prepare` is sent only once the ballot is durable, so that a restarted
+    /// proposer never reuses it.
     pub(crate) fn campaign(&mut self) {
         let Some(place) = self.members.iter().position(|id| *id == self.id) else {
             return;
@@ -79,7 +79,8 @@ impl Paxos {
         self.lead_if_promised();
     }
 
-    /// Leads once a majority has promised, and no snapshot stands for what this node does not know.
+    /// Becomes leader once a majority has promised, and this node has learned every slot that those acceptors
+    /// have compacted.
     pub(crate) fn lead_if_promised(&mut self) {
         let RoleState::Candidate(candidate) = &self.role else {
             return;
@@ -92,7 +93,7 @@ impl Paxos {
         if self.is(Mutant::AcceptedIgnored) {
             accepted.clear();
         }
-        // What somebody knows to be chosen needs no ballot any more.
+        // A value that is known to be chosen needs no new proposal.
         for (slot, vote) in accepted.iter().filter(|(_, vote)| vote.ballot == Ballot::CHOSEN) {
             self.learn(*slot, vote.value.clone());
         }
@@ -104,7 +105,7 @@ impl Paxos {
         self.advance();
     }
 
-    /// Proposes again what was accepted in open slots, and no-ops in the gaps between (§3).
+    /// Proposes the previously accepted values in undecided slots, and no-ops in the gaps between them (§3).
     fn propose_accepted(&mut self, first: Slot, mut accepted: BTreeMap<Slot, Vote>) {
         let reported = accepted.last_key_value().map_or(Slot(0), |(slot, _)| *slot);
         let last = reported.max(self.acceptor.log.last());

@@ -1,4 +1,4 @@
-//! What the simulator's invariants see of a Paxos node.
+//! Exposes a Paxos node's state to the simulator's invariants.
 
 use splitbrain_consensus::sim::invariants::digest;
 use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Version, Words};

@@ -1,4 +1,4 @@
-//! The proposer in phase 2: it proposes in many slots at once, and counts who has accepted.
+//! The proposer in phase 2. It proposes in many slots concurrently, and counts acceptances.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::message::{Message, Slot, Value, Vote};
 use crate::paxos::{MESSAGE_BYTES_MAX, RoleState};
 use crate::{Ballot, Paxos};
 
-/// What is not accepted after so many heartbeats is proposed again to those who are silent.
+/// A proposal is retransmitted to acceptors that have not responded after this many heartbeat intervals.
 const REPEAT_AFTER_HEARTBEATS: u64 = 2;
 
 /// A ballot in phase 2.
@@ -20,11 +20,11 @@ pub(crate) struct Leader {
     next: Slot,
     /// The first slot whose value has not been sent to the others.
     unsent: Slot,
-    /// The slots that it has proposed in, until they are chosen.
+    /// The proposals that are not yet chosen, by slot.
     open: BTreeMap<Slot, Open>,
-    /// Up to where it has told the others what is chosen.
+    /// The end of the chosen prefix, as last announced to the other nodes.
     told: Slot,
-    /// When each other member last answered.
+    /// When each member last responded.
     heard: BTreeMap<NodeId, Time>,
     pub(crate) next_heartbeat: Time,
     pub(crate) taken: TakenRequests,
@@ -38,7 +38,7 @@ struct Open {
 }
 
 impl Leader {
-    /// Leads from `first` on: all slots before are chosen.
+    /// A leader that proposes from slot `first` on. All earlier slots are chosen.
     pub(crate) fn new(ballot: Ballot, first: Slot, members: &[NodeId], now: Time) -> Self {
         Self {
             ballot,
@@ -64,7 +64,8 @@ impl Leader {
         slot
     }
 
-    /// A member has accepted what was proposed in so many slots. Returns those that are thereby chosen.
+    /// Records that a member accepted `count` slots from `first` on. Returns the slots that this makes
+    /// chosen.
     fn note_accepted(
         &mut self,
         from: NodeId,
@@ -87,8 +88,8 @@ impl Leader {
         chosen
     }
 
-    /// From `from` on, the first slots in a row, as first and end, that were proposed so long ago and that a member has not
-    /// accepted.
+    /// The first run of consecutive slots, at or after `from`, that `member` has not accepted within
+    /// `after_us`. Returns its start and exclusive end.
     fn overdue_at(&self, member: NodeId, from: Slot, now: Time, after_us: u64) -> Option<(Slot, Slot)> {
         let is_overdue = |open: &Open| now.micros_since(open.since) >= after_us;
         let lacks = |open: &Open| is_overdue(open) && !open.accepted_by.contains(&member);
@@ -106,7 +107,7 @@ impl Leader {
 }
 
 impl Paxos {
-    /// Phase 2a: proposes a value in the next slot. It leaves with the next `ready`.
+    /// Phase 2a: proposes a value in the next slot. The next `ready` sends it.
     pub(crate) fn propose(&mut self, value: Value) {
         let RoleState::Leader(leader) = &mut self.role else {
             return;
@@ -116,7 +117,7 @@ impl Paxos {
         self.accept(slot, Vote { ballot, value });
     }
 
-    /// The planted bug: nothing is proposed in the next slot.
+    /// For a mutant: skips the next slot without proposing.
     pub(crate) fn pass_over_slot(&mut self) {
         if let RoleState::Leader(leader) = &mut self.role {
             leader.next = leader.next.next();
@@ -132,7 +133,7 @@ impl Paxos {
         (leader.next.0 <= end).then_some(leader.next)
     }
 
-    /// A learner must know all slots up to here. Where nobody has proposed anything, a no-op is as good as any value (§2.3).
+    /// Proposes no-ops in the unused slots up to `needs`, so that a learner can learn them (§2.3).
     pub(crate) fn fill_up_to(&mut self, needs: Slot) {
         while self.next_slot().is_some_and(|next| next <= needs) {
             self.propose(Value::Noop);
@@ -167,7 +168,7 @@ impl Paxos {
         }
     }
 
-    /// Time passed for a leader.
+    /// Handles the leader's timers.
     pub(crate) fn leader_tick(&mut self) {
         let RoleState::Leader(leader) = &self.role else {
             return;
@@ -188,7 +189,7 @@ impl Paxos {
         }
     }
 
-    /// Makes itself heard.
+    /// Sends a heartbeat.
     pub(crate) fn beat(&mut self) {
         let (chosen, interval) = (self.learner.chosen, self.options.heartbeat_interval_us);
         let RoleState::Leader(leader) = &mut self.role else {
@@ -199,8 +200,8 @@ impl Paxos {
         self.tell_others(&Message::Heartbeat { ballot, chosen });
     }
 
-    /// Proposes again to each member all that it should long have accepted. Were it only what one message takes, a healed
-    /// cluster would wait for as many heartbeats as there are messages.
+    /// Retransmits all overdue proposals to each member. Sending only one message per heartbeat would make a
+    /// healed cluster slow to recover.
     fn repeat_proposals(&mut self) {
         let after_us = REPEAT_AFTER_HEARTBEATS * self.options.heartbeat_interval_us;
         let chosen = self.learner.chosen;
@@ -223,13 +224,13 @@ impl Paxos {
         }
     }
 
-    /// What is proposed from `first` to before `end`, or as much of it as one message takes.
+    /// The values proposed in `first..end`, limited to what fits in one message.
     fn proposed(&self, first: Slot, end: Slot) -> Vec<Value> {
         let most = self.options.message_slots_max;
         self.acceptor.log.values(first, end, most, MESSAGE_BYTES_MAX)
     }
 
-    /// Sends what is newly proposed, and where nothing is, what is newly chosen.
+    /// Sends new proposals. If there are none, announces newly chosen slots.
     pub(crate) fn tell_news(&mut self) {
         let chosen = self.learner.chosen;
         while let RoleState::Leader(leader) = &self.role
@@ -248,7 +249,7 @@ impl Paxos {
                 self.tell_accepted(self.id, ballot, first, count);
             }
             if let RoleState::Leader(leader) = &mut self.role {
-                // Only a planted bug leaves a slot without a value.
+                // Only a mutant leaves a slot without a value.
                 leader.unsent = first.plus(count.max(1));
                 leader.told = chosen;
             }

@@ -1,4 +1,4 @@
-//! The learner: it finds out what was chosen, in whatever order, and applies it in the order of the slots.
+//! The learner. It learns chosen values in any order, and applies them in slot order.
 
 use std::collections::BTreeSet;
 
@@ -10,32 +10,32 @@ use crate::paxos::{MESSAGE_BYTES_MAX, RoleState};
 use crate::snapshot::IncomingSnapshot;
 use crate::{Ballot, Mutant, Paxos};
 
-/// Who gets no answer to [`Message::Learn`] asks again after so many heartbeats.
+/// [`Message::Learn`] is retried after this many heartbeat intervals without a response.
 const ASK_AGAIN_AFTER_HEARTBEATS: u64 = 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct Learner {
     /// Every slot up to here is known to be chosen.
     pub(crate) chosen: Slot,
-    /// Every slot up to here is applied. Only what is on the disk of this node is.
+    /// Every slot up to here is applied. Only locally durable slots are applied.
     pub(crate) applied: Slot,
-    /// What the leader of a ballot said last: all slots up to here are chosen.
+    /// The latest announcement from a leader: its ballot, and the end of the chosen prefix.
     told: (Ballot, Slot),
-    /// Reads of local state wait until this slot is applied. It is the last before the first gap of what this life found on
-    /// the disk: so the node cannot have been further in an earlier life, and a client never sees it go back.
+    /// Local reads are rejected until this slot is applied. It is the last slot before the first gap in the
+    /// recovered log. No earlier incarnation can have applied more, so local reads stay monotonic.
     pub(crate) floor: Slot,
-    /// The position of the records that hold the snapshot from which the state stems.
+    /// The write-ahead log position that makes the installed snapshot durable.
     pub(crate) restored_position: u64,
     pub(crate) incoming: Option<IncomingSnapshot>,
     pub(crate) snapshot_requested: bool,
-    /// When another node was asked what was chosen, if it has not answered yet.
+    /// When the outstanding `Learn` request was sent.
     pub(crate) asked_at: Option<Time>,
-    /// The slots that the planted bug has passed over.
+    /// Only with a mutant: the slots that were skipped.
     passed_over: BTreeSet<Slot>,
 }
 
 impl Learner {
-    /// Goes on to the first slot that is not known to be chosen.
+    /// Extends the chosen prefix as far as possible.
     fn advance(&mut self, log: &mut Log, mutant: Option<Mutant>) {
         loop {
             let slot = self.chosen.next();
@@ -43,7 +43,8 @@ impl Learner {
                 break;
             };
             let (ballot, up_to) = self.told;
-            // A leader proposes one value in each slot, and once a value is chosen no later leader proposes another.
+            // A leader proposes one value per slot, and once a value is chosen, no later leader proposes
+            // another.
             let is_that = held == ballot || mutant == Some(Mutant::AnyBallotChosen);
             if slot <= up_to && is_that {
                 log.mark_chosen(slot);
@@ -56,7 +57,7 @@ impl Learner {
         self.incoming.take_if(|incoming| incoming.slot <= chosen);
     }
 
-    /// Whether there is more to know than this node does.
+    /// Whether this node needs slots beyond its chosen prefix.
     fn is_behind(&self) -> bool {
         self.chosen < self.told.1.max(self.floor)
     }
@@ -67,7 +68,7 @@ impl Learner {
         self.applied = self.applied.max(slot);
     }
 
-    /// The planted bug: any chosen slot will do.
+    /// For a mutant: any unapplied chosen slot, regardless of order.
     fn next_out_of_order(&self, log: &Log) -> Option<Slot> {
         let later = self.applied.next().0..=log.last().0;
         let mut slots = self.passed_over.iter().copied().chain(later.map(Slot));
@@ -76,20 +77,20 @@ impl Learner {
 }
 
 impl Paxos {
-    /// The leader of a ballot says that all slots up to `chosen` are.
+    /// Handles a leader's announcement that all slots up to `chosen` are chosen.
     pub(crate) fn hear_chosen(&mut self, ballot: Ballot, chosen: Slot) {
         self.learner.told = self.learner.told.max((ballot, chosen));
         self.advance();
     }
 
-    /// More may be known to be chosen: applies it, and lets waiting requests into the window.
+    /// Applies newly chosen slots, and proposes the waiting requests that now fit in the window.
     pub(crate) fn advance(&mut self) {
         self.learner.advance(&mut self.acceptor.log, self.options.mutant);
         self.apply_chosen();
         self.propose_waiting();
     }
 
-    /// A value is chosen in this slot.
+    /// Records that `value` is chosen in `slot`.
     pub(crate) fn learn(&mut self, slot: Slot, value: Value) {
         let held = self.acceptor.log.get(slot).map(|held| &held.vote.value);
         if held == Some(&value) {
@@ -147,14 +148,14 @@ impl Paxos {
         }
     }
 
-    /// Asks the leader for what this node should know by now.
+    /// Requests missing chosen values from the leader.
     pub(crate) fn ask_if_behind(&mut self, leader: NodeId) {
         if self.learner.is_behind() {
             self.ask(leader);
         }
     }
 
-    /// Asks another node what was chosen, unless it was just asked.
+    /// Sends `Learn` to another node, unless a recent one is outstanding.
     pub(crate) fn ask(&mut self, whom: NodeId) {
         let patience = ASK_AGAIN_AFTER_HEARTBEATS * self.options.heartbeat_interval_us;
         let asked_at = self.learner.asked_at;
@@ -167,7 +168,7 @@ impl Paxos {
         self.out.send(whom, Message::Learn { first, needs, part });
     }
 
-    /// Another node asks what was chosen. Any node can tell.
+    /// Handles `Learn`. Any node can respond.
     pub(crate) fn on_learn(&mut self, from: NodeId, first: Slot, needs: Slot, part: Option<(Slot, u64)>) {
         self.fill_up_to(needs);
         let log = &self.acceptor.log;
@@ -190,7 +191,7 @@ impl Paxos {
             }
         }
         self.advance();
-        // A copy that the network has made brings nothing new, and is no reason to ask.
+        // A duplicate response makes no progress, and must not trigger another request.
         if self.learner.chosen > before {
             self.learner.asked_at = None;
             self.ask_if_behind(from);

@@ -1,32 +1,55 @@
-//! Multi-Paxos: consensus on one value after the other, each on its own.
+//! Multi-Paxos, as a deterministic state machine that performs no I/O.
 //!
-//! Leslie Lamport, *The Part-Time Parliament* (1998) and *Paxos Made Simple* (2001), the latter cited here as §; Robbert
-//! van Renesse and Deniz Altinbuken, *Paxos Made Moderately Complex* (2015), cited as PMMC; Tushar Chandra, Robert
-//! Griesemer and Joshua Redstone, *Paxos Made Live* (2007).
+//! A bare § refers to Leslie Lamport, *Paxos Made Simple* (2001). The other sources are Lamport, *The
+//! Part-Time Parliament* (1998); Robbert van Renesse and Deniz Altinbuken, *Paxos Made Moderately Complex*
+//! (2015); and Tushar Chandra, Robert Griesemer and Joshua Redstone, *Paxos Made Live* (2007). The host
+//! drives a [`Paxos`] node through [`splitbrain_consensus::Protocol`].
 //!
-//! A log is a row of *slots*, and in each the members choose one value. A value is *chosen* once a majority has accepted it
-//! in one *ballot*. Every node plays three parts:
-//! - the *acceptor* (`acceptor.rs`) promises to heed no earlier ballot than one that it was asked about, and accepts values;
-//! - the *proposer* runs a ballot. In phase 1 (`candidate.rs`) it collects the promises of a majority, and with them what
-//!   was accepted before; in phase 2 (`leader.rs`) it proposes: in a slot where something was accepted the value of the
-//!   highest ballot, in a gap a no-op, in new slots what clients ask for. Phase 1 is for all slots at once, so that a leader
-//!   goes through it only once (§3);
-//! - the *learner* (`learner.rs`) finds out what was chosen, in whatever order, and applies it in the order of the slots.
+//! # Roles and phases
 //!
-//! Safety does not rest on there being one leader, but progress does: two proposers can outbid each other for ever (§2.4).
-//! So a node proposes only when it and a majority miss their leader (`suspicion.rs`), and all others pass requests on to
-//! it. The setting `leader=none` takes that away: then whoever is asked proposes itself, and rivals starve each other.
+//! The log is a sequence of *slots*, each an independent instance of Paxos. A value is *chosen* once a
+//! majority has accepted it in the same [`Ballot`] (the paper's proposal number). Every node is a *proposer*,
+//! an *acceptor* and a *learner*.
 //!
-//! What is here beyond the basic protocol:
-//! - a request takes effect at most once, though the network may repeat it and rivals may propose it again (`requests.rs`);
-//! - a node that lacks chosen values asks another for them, and gets a snapshot where they are gone; a learner that needs a
-//!   slot in which nobody has proposed has a no-op proposed there (§2.3);
-//! - reads of local state never go back at one node, also across its restarts ([`ReadMode::Local`]).
+//! 1. **Phase 1.** A proposer sends `Prepare` with a new ballot. Each acceptor responds with a `Promise` to
+//!    reject lower ballots, and reports the values that it has accepted. Phase 1 covers all slots at once, so
+//!    a leader runs it only once (§3).
+//! 2. **Phase 2.** With promises from a majority, the proposer becomes the leader and sends `Accept`. It
+//!    proposes the highest-ballot reported value in each slot that has one, a no-op in each gap, and client
+//!    requests in new slots. Acceptors persist the value and respond with `Accepted`.
+//! 3. **Learning.** The leader announces the chosen prefix of the log. Slots can be chosen in any order, but
+//!    learners apply them in slot order.
 //!
-//! What is left out: changes of membership, the members being fixed when the cluster begins; master leases, so that a
-//! linearizable read takes a slot like a write; flow control by bytes in flight; the recovery of a damaged disk.
+//! # Safety and liveness
 //!
-//! `paxos.rs` wires the parts together, and `mutants.rs` has the planted bugs.
+//! At most one value is chosen in a slot, however many proposers compete. The simulator checks this, and also
+//! that each ballot has one leader, that a new leader has every chosen value, and that slots are applied in
+//! order (see [`splitbrain_consensus::sim::invariants`]).
+//!
+//! Progress requires a distinguished proposer, because dueling proposers can preempt each other forever
+//! (§2.4). A node therefore starts a ballot only if a majority suspects the leader (`Suspect`, `Concur`), and
+//! the other nodes forward requests to it. With `leader=none`, every node proposes its own clients' requests,
+//! which can livelock.
+//!
+//! # Extensions and omissions
+//!
+//! - A request takes effect at most once, even if the network duplicates it or a competing proposer proposes
+//!   it again.
+//! - A lagging learner requests chosen values from another node (`Learn`), and receives a snapshot if they
+//!   have been compacted. If it needs a slot that has no proposal, the leader proposes a no-op (§2.3).
+//! - Local reads are monotonic at each node, even across restarts ([`ReadMode::Local`]).
+//! - Membership is fixed. There are no master leases, so a linearizable read uses a slot like a write. There
+//!   is no flow control by bytes in flight, and no recovery from disk corruption.
+//!
+//! # Modules
+//!
+//! - `paxos`, `protocol`, `message`, `ballot`: node state, input dispatch, messages and ballot numbers.
+//! - `acceptor`, `candidate`, `leader`, `learner`: the acceptor, the proposer in phases 1 and 2, and the
+//!   learner.
+//! - `suspicion`: failure detection and leader election.
+//! - `log`, `snapshot`: accepted values, compaction and state transfer.
+//! - `requests`, `reads`: client requests and read modes.
+//! - `options`, `inspect`, `mutants`: configuration, the state that invariants examine, and deliberate bugs.
 
 mod acceptor;
 mod ballot;

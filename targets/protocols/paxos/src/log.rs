@@ -1,4 +1,4 @@
-//! The slots that a node holds: what it has accepted there, or knows to be chosen. Unlike a log of Raft it may have gaps.
+//! The values that a node has accepted or knows to be chosen, by slot. Unlike a Raft log, it can have gaps.
 
 use std::collections::BTreeMap;
 
@@ -8,18 +8,18 @@ use crate::message::{Slot, Snapshot, Value, Vote};
 /// The log of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Log {
-    /// The slots up to here are no longer held.
+    /// The slots up to here have been compacted.
     base: Slot,
     held: BTreeMap<Slot, Held>,
-    /// Stands for all slots up to its own, which is `base` or later.
+    /// Covers all slots up to its own, which is `base` or later.
     snapshot: Option<Snapshot>,
 }
 
-/// A vote, and when it is on disk.
+/// An accepted proposal, and when it becomes durable.
 #[derive(Debug)]
 pub(crate) struct Held {
     pub(crate) vote: Vote,
-    /// The position of the records that bring it to the disk.
+    /// The write-ahead log position of its record.
     pub(crate) position: u64,
 }
 
@@ -28,7 +28,7 @@ impl Log {
         self.base
     }
 
-    /// The last slot that is held, or was.
+    /// The last occupied slot, or the base if the log is empty.
     pub(crate) fn last(&self) -> Slot {
         self.held.last_key_value().map_or(self.base, |(slot, _)| *slot)
     }
@@ -44,35 +44,35 @@ impl Log {
         self.held.get(&slot)
     }
 
-    /// What is known to be chosen there.
+    /// The value in `slot`, if it is known to be chosen.
     pub(crate) fn chosen(&self, slot: Slot) -> Option<&Value> {
         let vote = &self.held.get(&slot)?.vote;
         (vote.ballot == Ballot::CHOSEN).then_some(&vote.value)
     }
 
-    /// Holds a vote in a slot that no snapshot stands for.
+    /// Stores a proposal, unless the slot has been compacted.
     pub(crate) fn put(&mut self, slot: Slot, vote: Vote, position: u64) {
         if slot > self.base {
             self.held.insert(slot, Held { vote, position });
         }
     }
 
-    /// The value that is held there is now known to be chosen. The disk need not know: what it has suffices to find out
-    /// again.
+    /// Marks the value in `slot` as chosen. This is not persisted, because it can be learned again after a
+    /// restart.
     pub(crate) fn mark_chosen(&mut self, slot: Slot) {
         if let Some(held) = self.held.get_mut(&slot) {
             held.vote.ballot = Ballot::CHOSEN;
         }
     }
 
-    /// All that is held from `first` on.
+    /// All stored proposals from `first` on.
     pub(crate) fn votes_from(&self, first: Slot) -> Vec<(Slot, Vote)> {
         let held = self.held.range(first..);
         held.map(|(slot, held)| (*slot, held.vote.clone())).collect()
     }
 
-    /// The values from `first` to before `end` or the first gap: at most `max_slots` of them and about `max_bytes`, at least
-    /// one if there is any.
+    /// The values in `first..end` up to the first gap, limited to `max_slots` and about `max_bytes`. Returns
+    /// at least one value if any exists.
     pub(crate) fn values(&self, first: Slot, end: Slot, max_slots: usize, max_bytes: usize) -> Vec<Value> {
         let mut bytes = 0;
         let held = (first.0..end.0).map_while(|slot| self.held.get(&Slot(slot)));
@@ -93,7 +93,8 @@ impl Log {
         self.snapshot.as_ref().map_or(Slot(0), |snapshot| snapshot.slot)
     }
 
-    /// Lets `snapshot` stand for the log up to its slot, of which the last `keep` slots stay.
+    /// Replaces the log up to the snapshot's slot with `snapshot`, but retains the last `keep` of those
+    /// slots.
     pub(crate) fn compact(&mut self, snapshot: Snapshot, keep: u64) {
         let base = Slot(snapshot.slot.0.saturating_sub(keep));
         if base > self.base {
@@ -103,7 +104,7 @@ impl Log {
         self.snapshot = Some(snapshot);
     }
 
-    /// What is held after the snapshot.
+    /// The stored proposals after the snapshot.
     pub(crate) fn after_snapshot(&self) -> Vec<(Slot, Vote)> {
         self.votes_from(self.snapshot_slot().next())
     }

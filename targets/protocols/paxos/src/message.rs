@@ -1,51 +1,51 @@
-//! What Paxos nodes say to each other, and what they keep.
+//! Paxos messages and persistent records.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::RequestId;
 
 use crate::Ballot;
 
-/// A place in the log, from 1; 0 is before the first.
+/// A log position, which identifies one instance of Paxos. The first slot is 1, so 0 precedes all slots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Slot(pub u64);
 
 impl Slot {
-    /// The slot after this one.
+    /// The next slot.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
 
-    /// The slot so many places further on.
+    /// The slot `slots` positions later.
     #[must_use]
     pub fn plus(self, slots: usize) -> Self {
         Self(self.0 + slots as u64)
     }
 }
 
-/// What can be chosen.
+/// A value that can be proposed and chosen.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Value {
-    /// Nothing: it fills a gap (§3).
+    /// A no-op, which fills a gap (§3).
     Noop,
-    /// A command of the state machine.
+    /// A state machine command.
     Command {
-        /// The request that it stems from.
+        /// The originating client request.
         id: RequestId,
-        /// The state machine's own encoding.
+        /// The command, as encoded by the state machine.
         command: Vec<u8>,
     },
-    /// A read that takes its place in the log (read mode `log`).
+    /// A read that is ordered through the log (read mode `log`).
     Read {
-        /// The request that it stems from.
+        /// The originating client request.
         id: RequestId,
-        /// The state machine's own encoding.
+        /// The query, as encoded by the state machine.
         query: Vec<u8>,
     },
 }
 
 impl Value {
-    /// The request that it stems from; a no-op stems from none.
+    /// The originating client request, or `None` for a no-op.
     #[must_use]
     pub fn id(&self) -> Option<RequestId> {
         match self {
@@ -54,7 +54,7 @@ impl Value {
         }
     }
 
-    /// About how large it is when encoded, in bytes.
+    /// The approximate encoded size in bytes.
     pub(crate) fn approximate_bytes(&self) -> usize {
         const HEADER: usize = 16;
         match self {
@@ -64,148 +64,151 @@ impl Value {
     }
 }
 
-/// A value that was accepted, and in which ballot.
+/// An accepted proposal: a value and its ballot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vote {
-    /// The ballot, or [`Ballot::CHOSEN`] where the value is known to be chosen.
+    /// The ballot, or [`Ballot::CHOSEN`] if the value is known to be chosen.
     pub ballot: Ballot,
     /// The value.
     pub value: Value,
 }
 
-/// The state of the state machine after `slot`, which stands for the log up to there.
+/// A snapshot of the state machine, which replaces the log up to and including `slot`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// The last slot that it contains.
+    /// The last included slot.
     pub slot: Slot,
-    /// The state machine's own encoding.
+    /// The state, as encoded by the state machine.
     pub data: Vec<u8>,
 }
 
-/// What is persisted. Replayed in order after a restart.
+/// A record in the write-ahead log. Recovery replays the records in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// No earlier ballot is heeded any more. A proposer promises its own ballots too, and so never uses one twice.
+    /// A promise to reject lower ballots. A proposer also promises its own ballots, so it never reuses one.
     Promised(Ballot),
-    /// A value was accepted, or is known to be chosen. It replaces what was held in that slot.
+    /// A value that was accepted or is known to be chosen. It overwrites the slot's earlier value.
     Accepted {
-        /// Where.
+        /// The slot.
         slot: Slot,
-        /// What, and in which ballot.
+        /// The value and its ballot.
         vote: Vote,
     },
     /// A snapshot, which replaces the log up to its slot.
     Snapshot(Snapshot),
 }
 
-/// A message.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// I miss my leader. Do you hear from one? Changes nothing at the receiver.
+    /// The sender suspects that the leader has failed, and asks whether the receiver agrees. It does not
+    /// change the receiver's state.
     Suspect {
         /// The latest ballot that the sender has promised.
         ballot: Ballot,
     },
-    /// The answer to `Suspect` of a node that hears from no other leader either.
+    /// The response to `Suspect` from a node that has no other live leader.
     Concur {
-        /// The ballot of the question.
+        /// The ballot in the `Suspect` message.
         ballot: Ballot,
-        /// The latest ballot that the sender has promised: a new one must be later.
+        /// The sender's promised ballot, which a new ballot must exceed.
         promised: Ballot,
     },
-    /// Phase 1a: promise to heed no earlier ballot, and tell what you have accepted.
+    /// Phase 1a: requests a promise to reject lower ballots, and the receiver's accepted values.
     Prepare {
         /// The sender's new ballot.
         ballot: Ballot,
-        /// The first slot of which the sender does not know what is chosen.
+        /// The first slot whose chosen value the sender does not know.
         first: Slot,
     },
     /// Phase 1b: the promise.
     Promise {
         /// The ballot promised.
         ballot: Ballot,
-        /// Up to here a snapshot stands for the sender's log: all of that is chosen.
+        /// The sender has compacted its log up to this slot, so all those slots are chosen.
         base: Slot,
-        /// What the sender holds in the slots after `base`, from the first that was asked for.
+        /// The sender's accepted proposals after `base`, starting at the requested slot.
         votes: Vec<(Slot, Vote)>,
     },
-    /// Phase 2a: accept these values.
+    /// Phase 2a: requests that the receiver accept these values.
     Accept {
         /// The leader's ballot.
         ballot: Ballot,
-        /// The slot of the first value; the others follow it.
+        /// The slot of the first value. The others are in consecutive slots.
         first: Slot,
         /// One for each slot.
         values: Vec<Value>,
         /// As in `Chosen`.
         chosen: Slot,
     },
-    /// Phase 2b: they are accepted, and on disk.
+    /// Phase 2b: the values are accepted and durable.
     Accepted {
         /// The ballot.
         ballot: Ballot,
         /// The first slot.
         first: Slot,
-        /// How many slots.
+        /// The number of slots.
         count: usize,
     },
-    /// The answer to whoever speaks for an earlier ballot than the sender has promised.
+    /// Rejects a message whose ballot is lower than the sender's promised ballot.
     Refused {
-        /// The earlier ballot.
+        /// The rejected ballot.
         ballot: Ballot,
-        /// The one promised.
+        /// The sender's promised ballot.
         promised: Ballot,
     },
-    /// All slots up to here are chosen. Where the receiver has accepted a value in this very ballot, it is that.
+    /// All slots up to `chosen` are chosen. In each, a value that the receiver accepted in this ballot is the
+    /// chosen one.
     Chosen {
         /// The leader's ballot.
         ballot: Ballot,
-        /// The last such slot.
+        /// The end of the chosen prefix.
         chosen: Slot,
     },
-    /// The same from time to time, with the question whether the receiver is there.
+    /// A periodic `Chosen` that also requests an `Alive` response.
     Heartbeat {
         /// The leader's ballot.
         ballot: Ballot,
         /// As in `Chosen`.
         chosen: Slot,
     },
-    /// The answer to `Heartbeat`.
+    /// The response to `Heartbeat`.
     Alive {
-        /// The ballot of the question.
+        /// The heartbeat's ballot.
         ballot: Ballot,
     },
-    /// What was chosen, from here on? (§2.3)
+    /// Requests the chosen values from slot `first` on (§2.3).
     Learn {
-        /// The first slot that the sender does not know.
+        /// The first slot whose chosen value the sender does not know.
         first: Slot,
-        /// The sender must know all slots up to here: a leader proposes no-ops in those in which nobody has proposed.
+        /// The sender needs all slots up to this one. A leader proposes no-ops in those that have no
+        /// proposal.
         needs: Slot,
-        /// The snapshot of which the sender has some, and how many bytes.
+        /// The slot of a partially received snapshot, and the number of bytes received.
         part: Option<(Slot, u64)>,
     },
-    /// The answer to `Learn`.
+    /// The response to `Learn`.
     Learned {
-        /// The slot of the first value; the others follow it.
+        /// The slot of the first value. The others are in consecutive slots.
         first: Slot,
-        /// What was chosen.
+        /// The chosen values.
         values: Vec<Value>,
     },
-    /// The answer to `Learn` where the log is gone: a piece of the snapshot that stands for it.
+    /// A snapshot chunk, sent in response to `Learn` if the requested slots have been compacted.
     SnapshotPiece {
         /// The last slot that the snapshot contains.
         slot: Slot,
-        /// Where in the encoded state the piece belongs, in bytes.
+        /// The chunk's byte offset in the snapshot.
         offset: u64,
-        /// The piece.
+        /// The chunk's data.
         bytes: Vec<u8>,
-        /// Whether it is the last one.
+        /// Whether this is the last chunk.
         done: bool,
     },
-    /// A client's request that a follower passes on. Valid only in this ballot, whose leader takes each id once: so a copy
-    /// made by the network changes nothing.
+    /// A client request that a follower forwards to the leader. It is valid only in `ballot`, whose leader
+    /// accepts each request ID once, so a duplicated message has no effect.
     Forward {
-        /// The ballot that the sender believes the receiver to lead.
+        /// The ballot that the sender believes the receiver leads.
         ballot: Ballot,
         /// The request.
         value: Value,

@@ -1,42 +1,42 @@
-//! The planted bugs. Each breaks one rule that Paxos rests on, and is chosen at run time. A harness that misses one of them
-//! would miss the same mistake in a real system.
+//! Mutants: deliberate bugs that are enabled at run time. Each violates one rule that Paxos depends on. A
+//! harness that misses a mutant would miss the same bug in a real system.
 
 use splitbrain_consensus::{Planted, describe_mutants};
 
-/// A planted bug.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
-    /// What an acceptor promised to another node is forgotten by a restart.
+    /// An acceptor's promise to another node is lost on restart.
     PromiseForgotten,
-    /// What an acceptor accepted is forgotten by a restart.
+    /// An acceptor's accepted values are lost on restart.
     AcceptanceForgotten,
-    /// An acceptance is told before it is on disk.
+    /// `Accepted` is sent before the value is durable.
     AcceptedBeforeSync,
-    /// An acceptor accepts values of earlier ballots than it has promised.
+    /// An acceptor accepts proposals with a lower ballot than it has promised.
     AcceptsBelowPromise,
     /// Two proposers may choose the same ballot.
     BallotsShared,
-    /// A new leader proposes what it likes where something was accepted.
+    /// A new leader ignores the accepted values that phase 1 reported.
     AcceptedIgnored,
-    /// A new leader takes the first accepted value that it hears of, and not that of the highest ballot.
+    /// A new leader uses the first reported value instead of the one with the highest ballot.
     FirstAcceptedTaken,
-    /// A new leader leaves slots empty in which nothing was accepted.
+    /// A new leader does not fill gaps with no-ops.
     GapNotFilled,
-    /// Half of the members counts as a majority.
+    /// Half of the members count as a majority.
     MajorityAsHalf,
-    /// The leader applies and answers what it has proposed, before it is chosen.
+    /// The leader applies a value and responds to the client before the value is chosen.
     AnswerBeforeChosen,
-    /// A learner takes for chosen whatever it has accepted, of whatever ballot.
+    /// A learner treats its accepted value as the chosen one, regardless of its ballot.
     AnyBallotChosen,
-    /// A slot is applied when it is chosen, though one before it is not.
+    /// A chosen slot is applied even if an earlier slot is not yet chosen.
     AppliedOutOfOrder,
     /// A snapshot lacks the last slot that it claims to contain.
     SnapshotForgetsLast,
-    /// A restarted node answers local reads before it has applied again what it had applied.
+    /// A restarted node serves local reads before it has reapplied its log.
     LocalReadAfterRestart,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::PromiseForgotten,

@@ -4,37 +4,37 @@ use splitbrain_consensus::options::{self, COUNT_MAX, OptionError, Setting};
 
 use crate::mutants::Mutant;
 
-/// Who proposes.
+/// Which nodes act as proposers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Leadership {
-    /// A leader, to which the others pass requests on (`one`).
+    /// A single leader, to which the other nodes forward requests (`one`).
     One,
-    /// Every node that is asked, in ballots that outbid the others' (`none`).
+    /// Every node that receives a request, preempting the other proposers (`none`).
     None,
 }
 
-/// Timeouts, limits, and the planted bug. Times are in microseconds of the node's own clock.
+/// Timeouts, limits and the enabled mutant. Times are in microseconds on the node's local clock.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// Who proposes.
+    /// Which nodes act as proposers.
     pub leader: Leadership,
-    /// How long a node waits for its leader: a random time from this up to twice this.
+    /// The minimum election timeout. The actual timeout is random, between this and twice this.
     pub patience_us: u64,
-    /// How often a leader makes itself heard.
+    /// The interval between a leader's heartbeats.
     pub heartbeat_interval_us: u64,
-    /// A leader that has heard from no majority for so long gives up.
+    /// A leader steps down if no majority responds for this long.
     pub leader_quorum_timeout_us: u64,
-    /// How many slots may be open at a time, counted from the first that is not known to be chosen.
+    /// The maximum number of slots in flight, counted from the first that is not known to be chosen.
     pub window_slots: u64,
-    /// The most slots in one message.
+    /// The maximum number of slots in one message.
     pub message_slots_max: usize,
     /// Take a snapshot when this many slots have been applied since the last one.
     pub snapshot_threshold_slots: u64,
-    /// How many slots before a snapshot are kept for nodes that are a little behind.
+    /// The number of slots before a snapshot that are retained for lagging nodes.
     pub snapshot_trailing_slots: u64,
-    /// The size of one piece of a snapshot, bytes.
+    /// The size of a snapshot chunk in bytes.
     pub snapshot_piece_bytes: usize,
-    /// The planted bug, if any.
+    /// The enabled mutant, if any.
     pub mutant: Option<Mutant>,
 }
 
@@ -49,7 +49,7 @@ impl Default for Options {
             leader_quorum_timeout_us: 1_000_000,
             window_slots: 1_024,
             message_slots_max: 512,
-            // Often enough that a node which was cut off for a second may well meet one.
+            // Low enough that a node that is partitioned for a second is likely to need a snapshot.
             snapshot_threshold_slots: 2_500,
             snapshot_trailing_slots: 500,
             snapshot_piece_bytes: 64 * 1024,
@@ -59,7 +59,7 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Sets the option `name`, as `--option name=value` gives it.
+    /// Sets an option from `--option name=value`.
     ///
     /// # Errors
     /// If there is no such option, or it does not accept the value.

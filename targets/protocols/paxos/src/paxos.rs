@@ -1,4 +1,4 @@
-//! The state of a Paxos node, and what all its parts use.
+//! The state of a Paxos node, and helpers that all roles use.
 
 use std::collections::BTreeSet;
 
@@ -16,15 +16,15 @@ use crate::options::Options;
 use crate::requests::Requests;
 use crate::{Ballot, Mutant};
 
-/// The most values in one message, bytes.
+/// The approximate limit on the size of the values in one message, in bytes.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 128 * 1024;
 
-/// A Paxos node without its input and output.
+/// A Paxos node. It performs no I/O.
 #[derive(Debug)]
 pub struct Paxos {
     pub(crate) id: NodeId,
     pub(crate) incarnation: Incarnation,
-    /// The members, ascending.
+    /// The members in ascending order.
     pub(crate) members: Vec<NodeId>,
     pub(crate) options: Options,
     pub(crate) rng: ChaCha8Rng,
@@ -33,27 +33,27 @@ pub struct Paxos {
     pub(crate) acceptor: Acceptor,
     pub(crate) learner: Learner,
     pub(crate) role: RoleState,
-    /// The highest ballot that this node has heard of: its next one is higher.
+    /// The highest ballot that this node has seen. Its next ballot will be higher.
     pub(crate) highest: Ballot,
-    /// When the leader was last heard from.
+    /// The time of the last message from the leader.
     pub(crate) heard_at: Time,
-    /// When a node that does not lead loses patience.
+    /// When the election timeout of a non-leader elapses.
     pub(crate) patience_ends: Time,
 
     pub(crate) requests: Requests,
     pub(crate) out: Output<Message, Record>,
 }
 
-/// What a node is as a proposer, with what only that needs.
+/// A node's role as a proposer, with the state that is specific to it.
 #[derive(Debug)]
 pub(crate) enum RoleState {
-    /// It proposes nothing, and follows `leader` or waits to hear of one.
+    /// Not proposing. `leader` is `None` until the node learns of one.
     Follower { leader: Option<NodeId> },
-    /// It misses its leader, as these others do.
+    /// Suspects that the leader has failed, as do the nodes in `concurring`.
     Suspicious { concurring: BTreeSet<NodeId> },
-    /// It is in phase 1 of a ballot.
+    /// In phase 1 of a ballot.
     Candidate(Candidate),
-    /// It is in phase 2 of a ballot.
+    /// In phase 2 of a ballot.
     Leader(Box<Leader>),
 }
 
@@ -91,7 +91,7 @@ impl Paxos {
         match record {
             Record::Promised(ballot) => *promised = ballot.max(*promised),
             Record::Accepted { slot, vote } => {
-                // Who accepts in a ballot has promised it.
+                // Accepting a proposal implies promising its ballot.
                 if vote.ballot != Ballot::CHOSEN && self.options.mutant != Some(Mutant::PromiseForgotten) {
                     *promised = vote.ballot.max(*promised);
                 }
@@ -105,7 +105,7 @@ impl Paxos {
         self.options.mutant == Some(mutant)
     }
 
-    /// Whether the members that `agrees` holds for decide.
+    /// Whether the members that satisfy `agrees` form a majority.
     pub(crate) fn is_majority(&self, agrees: impl Fn(NodeId) -> bool) -> bool {
         let quorum = Quorum {
             incoming: &self.members,
@@ -114,7 +114,7 @@ impl Paxos {
         quorum.is_reached_by(self.enough_members(), agrees)
     }
 
-    /// How many of so many members are enough.
+    /// The quorum size as a function of the number of members.
     pub(crate) fn enough_members(&self) -> fn(usize) -> usize {
         if self.is(Mutant::MajorityAsHalf) {
             |members| (members / 2).max(1)
@@ -123,7 +123,7 @@ impl Paxos {
         }
     }
 
-    /// Whether the request is of a client of this node, in this life.
+    /// Whether this incarnation of this node received the request from its client.
     pub(crate) fn is_mine(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }

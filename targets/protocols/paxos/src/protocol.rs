@@ -1,4 +1,4 @@
-//! Paxos behind the contract: inputs are dispatched here, and outputs gathered.
+//! Implements [`Protocol`] for Paxos: dispatches inputs and collects outputs.
 
 use splitbrain_consensus::{
     CatchUp, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Time, Version,
@@ -50,7 +50,7 @@ impl Protocol for Paxos {
     }
 
     fn read_result(&mut self, _id: RequestId, _result: Vec<u8>) {
-        // Every node reads for its own clients only.
+        // Reads are never served on behalf of another node.
     }
 
     fn persisted(&mut self, position: u64) {
@@ -63,7 +63,7 @@ impl Protocol for Paxos {
         self.store_snapshot(Slot(version.0), snapshot);
     }
 
-    /// The members are fixed here: it is only taken up where it is so already.
+    /// Membership is fixed, so only a request for the current membership succeeds.
     fn change_members(&mut self, mut members: Vec<NodeId>) -> bool {
         members.sort_unstable();
         members.dedup();
@@ -78,7 +78,7 @@ impl Protocol for Paxos {
         }
     }
 
-    /// Nobody needs it: whoever wants to lead begins a ballot.
+    /// Not supported. A node becomes leader by starting a ballot.
     fn transfer_leadership(&mut self, _to: NodeId) -> bool {
         false
     }
@@ -118,7 +118,7 @@ impl Protocol for Paxos {
 }
 
 impl Paxos {
-    /// Takes in what this node has said to itself, as far as its disk has come. Returns whether there was anything.
+    /// Delivers this node's messages to itself whose records are durable. Returns whether there were any.
     fn hear_itself(&mut self) -> bool {
         let mut heard = false;
         while let Some(message) = self.out.next_to_self() {

@@ -1,4 +1,4 @@
-//! The two ways to read.
+//! The two read modes.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Effect, Refusal, RequestId};
@@ -11,7 +11,8 @@ use crate::{Mutant, Paxos};
 pub enum ReadMode {
     /// The read is chosen in a slot of its own, like a write. Linearizable.
     Log,
-    /// Any node answers from what it has applied: a prefix of the log, arbitrarily old.
+    /// Any node serves the read from its own state machine, which reflects an arbitrarily stale prefix of the
+    /// log.
     Local,
 }
 
@@ -26,8 +27,8 @@ impl Paxos {
         }
     }
 
-    /// Whether clients that read only here have never seen, and will never see, this node go back: all that it had applied
-    /// before its last start is applied again, and a crash now would lose nothing of what it shows.
+    /// Whether a local read is monotonic across restarts: everything that earlier incarnations applied has
+    /// been reapplied, and the current state would survive a crash.
     fn may_show_local_state(&self) -> bool {
         let caught_up = self.learner.applied >= self.learner.floor || self.is(Mutant::LocalReadAfterRestart);
         caught_up && self.out.is_persisted(self.learner.restored_position)

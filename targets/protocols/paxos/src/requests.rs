@@ -1,8 +1,9 @@
-//! What clients ask for, until a slot is found for it. Each request is chosen in one slot at most:
+//! Client requests that are waiting for a slot. Each request is chosen in at most one slot:
 //!
-//! - A follower passes it on to its leader. That is valid only in the leader's ballot, in which it takes each id once.
-//! - Where whoever is asked proposes itself, a rival may win the slot. The request is proposed in another one only when it is
-//!   known that the first has another value.
+//! - A follower forwards it to the leader. It is valid only in that leader's ballot, in which the leader
+//!   accepts each ID once.
+//! - With `leader=none`, a competing proposer may win the slot. The request is proposed in another slot only
+//!   once a different value is known to be chosen in the first.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,20 +14,20 @@ use crate::options::Leadership;
 use crate::paxos::RoleState;
 use crate::{Ballot, Paxos};
 
-/// How many requests may wait for a slot; further ones are refused.
+/// The maximum number of requests waiting for a slot. Further requests are rejected.
 const WAITING_MAX: usize = 4_096;
 
-/// The requests that no slot is decided for.
+/// The requests that have not yet been chosen.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
-    /// Those that are proposed nowhere, the oldest first, with the moment of their arrival.
+    /// Requests that are not proposed in any slot, oldest first, with their arrival times.
     waiting: VecDeque<(Time, Value)>,
-    /// Without a leader: by slot, what this node has proposed there for its clients.
+    /// With `leader=none`: the local requests that this node has proposed, by slot.
     tried: BTreeMap<Slot, (Time, Value)>,
 }
 
 impl Paxos {
-    /// A client of this node asks for something that takes a slot.
+    /// Submits a local client's request that needs a slot.
     pub(crate) fn submit(&mut self, value: Value) {
         let (Some(id), ballot) = (value.id(), self.acceptor.promised) else {
             return;
@@ -41,8 +42,8 @@ impl Paxos {
         }
     }
 
-    /// A follower passed on a request. Whatever cannot be taken is dropped without a word: "it had no effect" would be a lie
-    /// if another copy of it had been taken.
+    /// Handles a forwarded request. A request that cannot be accepted is dropped silently. A rejection would
+    /// claim that it had no effect, but a duplicate may already have been accepted.
     pub(crate) fn on_forward(&mut self, ballot: Ballot, value: Value) {
         let RoleState::Leader(leader) = &mut self.role else {
             return;
@@ -61,7 +62,7 @@ impl Paxos {
         }
     }
 
-    /// Proposes what waits, as far as the window allows.
+    /// Proposes waiting requests, as far as the window allows.
     pub(crate) fn propose_waiting(&mut self) {
         while let Some(slot) = self.next_slot()
             && let Some((since, value)) = self.requests.waiting.pop_front()
@@ -73,7 +74,8 @@ impl Paxos {
         }
     }
 
-    /// Without a leader: whoever has requests and lost its ballot begins another at once. That is the duel (§2.4).
+    /// With `leader=none`: a preempted proposer with pending requests starts a new ballot immediately. This
+    /// produces dueling proposers (§2.4).
     pub(crate) fn outbid_rivals(&mut self) {
         let has_requests = !self.requests.waiting.is_empty() || !self.requests.tried.is_empty();
         let is_idle = !matches!(self.role, RoleState::Candidate(_) | RoleState::Leader(_));
@@ -82,7 +84,8 @@ impl Paxos {
         }
     }
 
-    /// A slot has its value. Where that is not what this node had proposed there, the request waits again.
+    /// Records a slot's chosen value. If this node had proposed another request there, that request is queued
+    /// again.
     pub(crate) fn note_decided(&mut self, slot: Slot, value: &Value) {
         if let Some((since, tried)) = self.requests.tried.remove(&slot)
             && tried != *value
@@ -91,7 +94,7 @@ impl Paxos {
         }
     }
 
-    /// A snapshot stands for these slots: nobody can tell any more what became of the requests.
+    /// Fails the requests in slots that a snapshot has replaced, because their outcome is unknown.
     pub(crate) fn note_skipped(&mut self, up_to: Slot) {
         let later = self.requests.tried.split_off(&up_to.next());
         for (_, value) in std::mem::replace(&mut self.requests.tried, later).into_values() {
@@ -99,7 +102,7 @@ impl Paxos {
         }
     }
 
-    /// Who does not lead has nothing to propose, unless there is no leader to leave it to.
+    /// Rejects the waiting requests of a node that is not the leader, except with `leader=none`.
     pub(crate) fn drop_waiting(&mut self) {
         if self.options.leader == Leadership::One {
             for (_, value) in std::mem::take(&mut self.requests.waiting) {
@@ -108,7 +111,7 @@ impl Paxos {
         }
     }
 
-    /// Gives up requests that have waited too long, so that rivals do not fight on for clients that are gone.
+    /// Aborts requests that have timed out, so that proposers do not keep dueling for clients that have left.
     pub(crate) fn drop_overdue(&mut self) {
         let (now, patience) = (self.now, 2 * self.options.patience_us);
         let is_late = |since: Time| now.micros_since(since) >= patience;
@@ -124,7 +127,7 @@ impl Paxos {
         }
     }
 
-    /// Tells the client that there will be no result; that of another node is not told.
+    /// Fails a local client's request. A forwarded request gets no response.
     fn give_up(&mut self, value: &Value, refusal: Refusal) {
         if let Some(id) = value.id().filter(|id| self.is_mine(*id)) {
             self.refuse(id, refusal);

@@ -1,4 +1,4 @@
-//! Snapshots: taking them, and bringing them to nodes that lack more than the log still holds.
+//! Taking snapshots, and transferring them to nodes that need compacted slots.
 
 use splitbrain_consensus::{Effect, NodeId, Version};
 
@@ -6,7 +6,7 @@ use crate::message::{Message, Record, Slot, Snapshot};
 use crate::paxos::RoleState;
 use crate::{Mutant, Paxos};
 
-/// A snapshot of which only the first pieces have arrived.
+/// A partially received snapshot.
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshot {
     pub(crate) slot: Slot,
@@ -14,7 +14,7 @@ pub(crate) struct IncomingSnapshot {
 }
 
 impl IncomingSnapshot {
-    /// Which it is, and how many bytes of it are here.
+    /// The snapshot's slot, and the number of bytes received.
     pub(crate) fn part(&self) -> (Slot, u64) {
         (self.slot, self.data.len() as u64)
     }
@@ -33,10 +33,10 @@ impl Paxos {
         self.out.effect(Effect::TakeSnapshot { version });
     }
 
-    /// The host took the snapshot that it was asked for.
+    /// Stores the snapshot that the host took, and compacts the log.
     pub(crate) fn store_snapshot(&mut self, slot: Slot, data: Vec<u8>) {
         self.learner.snapshot_requested = false;
-        // Another node's was newer; or a planted bug has applied what is not chosen.
+        // A newer snapshot from another node is installed, or a mutant has applied slots that are not chosen.
         if slot <= self.acceptor.log.snapshot_slot() || slot > self.learner.chosen {
             return;
         }
@@ -45,7 +45,7 @@ impl Paxos {
         self.rewrite_records();
     }
 
-    /// Makes the promise, the snapshot and what was accepted after it the whole of what is persisted.
+    /// Replaces the write-ahead log with the promise, the snapshot and the proposals accepted after it.
     fn rewrite_records(&mut self) -> u64 {
         let log = &self.acceptor.log;
         let promised = Record::Promised(self.acceptor.promised);
@@ -61,7 +61,8 @@ impl Paxos {
         self.out.replace_records(records.collect())
     }
 
-    /// Sends the next piece to a node that has some of a snapshot: of the same, or the first of this node's own.
+    /// Sends the next snapshot chunk, or the first one if `part` does not refer to this node's current
+    /// snapshot.
     pub(crate) fn send_snapshot_piece(&mut self, to: NodeId, part: Option<(Slot, u64)>) {
         let Some(snapshot) = self.acceptor.log.snapshot() else {
             return;
@@ -81,7 +82,7 @@ impl Paxos {
         self.out.send(to, piece);
     }
 
-    /// Takes a piece of another node's snapshot, and begins with it once it is whole.
+    /// Handles a chunk of another node's snapshot, and installs the snapshot once it is complete.
     pub(crate) fn on_snapshot_piece(
         &mut self,
         from: NodeId,
@@ -90,7 +91,7 @@ impl Paxos {
         bytes: &[u8],
         done: bool,
     ) {
-        // A leader has proposed, or will, in every slot that it does not know.
+        // A leader needs no snapshot, because it proposes in every slot whose value it does not know.
         if slot <= self.learner.chosen || matches!(self.role, RoleState::Leader(_)) {
             return;
         }
@@ -99,7 +100,7 @@ impl Paxos {
             let data = Vec::new();
             *incoming = Some(IncomingSnapshot { slot, data });
         }
-        // A piece that was repeated or overtaken is dropped; who lacks one asks again.
+        // A duplicate or out-of-order chunk is dropped. This node requests any missing chunk again.
         let is_next = |incoming: &mut IncomingSnapshot| incoming.part() == (slot, offset);
         let Some(mut incoming) = incoming.take_if(is_next) else {
             return;
@@ -122,7 +123,8 @@ impl Paxos {
         self.lead_if_promised();
     }
 
-    /// Begins with a snapshot, of this node's own or of another. What was accepted in later slots stays.
+    /// Restores a snapshot, either during recovery or from another node. Accepted values in later slots are
+    /// retained.
     pub(crate) fn begin_with(&mut self, snapshot: Snapshot) {
         let slot = snapshot.slot;
         self.out.effect(Effect::Restore {

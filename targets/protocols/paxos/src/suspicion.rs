@@ -1,8 +1,9 @@
-//! Failure detection: who leads, and when to miss it.
+//! Failure detection and leader election.
 //!
-//! Paxos is safe whoever proposes, but comes to no end where two proposers outbid each other (§2.4). So a node waits for its
-//! leader for a random time, and then proposes itself only if a majority misses the leader too: a node that was cut off
-//! disturbs nobody when it returns.
+//! Paxos is safe with any number of proposers, but two that keep preempting each other make no progress
+//! (§2.4). A node therefore waits for a randomized election timeout, and then starts a ballot only if a
+//! majority also suspects the leader. Like Raft's pre-vote, this keeps a partitioned node from disrupting the
+//! cluster when it rejoins.
 
 use std::collections::BTreeSet;
 
@@ -14,13 +15,13 @@ use crate::paxos::RoleState;
 use crate::{Ballot, Paxos};
 
 impl Paxos {
-    /// Starts the wait for a leader anew, with a random length.
+    /// Restarts the election timer with a randomized timeout.
     pub(crate) fn reset_patience(&mut self) {
         let least = self.options.patience_us;
         self.patience_ends = self.now.plus_micros(least + self.rng.next_u64() % least);
     }
 
-    /// Heard from the leader of a ballot that is no earlier than the one promised.
+    /// Follows the leader of `ballot`, which is at least the promised ballot.
     pub(crate) fn follow(&mut self, leader: NodeId, ballot: Ballot) {
         let rivals = matches!(&self.role, RoleState::Leader(own) if own.ballot == ballot);
         assert!(
@@ -35,14 +36,14 @@ impl Paxos {
         self.reset_patience();
     }
 
-    /// Neither leads nor campaigns any more.
+    /// Abandons this node's ballot, if it has one.
     pub(crate) fn become_follower(&mut self, leader: Option<NodeId>) {
         self.role = RoleState::Follower { leader };
         self.reset_patience();
         self.drop_waiting();
     }
 
-    /// No word from a leader for too long: asks whether the others miss it too.
+    /// Asks the other nodes whether they also suspect the leader.
     pub(crate) fn suspect(&mut self) {
         self.become_follower(None);
         if !self.members.contains(&self.id) {
@@ -56,8 +57,8 @@ impl Paxos {
         self.campaign_if_missed();
     }
 
-    /// Another node misses its leader. Whoever leads, or hears from a leader, lets it wait; unless that leader is the very
-    /// node that asks, and was refused by somebody who has promised a later ballot.
+    /// Handles `Suspect`. A node that is the leader or has a live leader ignores it. The exception is a
+    /// `Suspect` from that leader itself, which an acceptor with a higher promised ballot has rejected.
     pub(crate) fn on_suspect(&mut self, from: NodeId, ballot: Ballot) {
         let heard_lately = self.now.micros_since(self.heard_at) < self.options.patience_us;
         let hears_another = match &self.role {
@@ -89,8 +90,9 @@ impl Paxos {
         }
     }
 
-    /// Somebody has promised a later ballot than this node's. A candidate waits, so that its rival can come to an end. A
-    /// leader asks at once whether it is still wanted: the later ballot may be one that failed.
+    /// Handles a rejection by an acceptor that has promised a higher ballot. A candidate backs off, so that
+    /// its competitor can finish. A leader immediately seeks support for a new ballot, because the higher one
+    /// may have failed.
     pub(crate) fn on_refused(&mut self, ballot: Ballot, promised: Ballot) {
         self.highest = self.highest.max(promised);
         match &self.role {
