@@ -1,4 +1,4 @@
-//! How Paxos is staged. A ballot is written `b2`, and a value with its slot `3 x=1`.
+//! The test cluster for Paxos. A ballot is written `b2`, and a value with its slot `3 x=1`.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -34,10 +34,10 @@ impl FromStr for Accepted {
     }
 }
 
-/// What only scripts of Paxos can say.
+/// The script commands that are specific to Paxos.
 #[derive(goldenscript::Command)]
 pub(crate) enum Order {
-    /// Restarts a node from a disk with this on it: `disk n1 promised=2 1@1 3@2`.
+    /// Restarts a node from a disk with these records: `disk n1 promised=2 1@1 3@2`.
     Disk {
         node: Node,
         #[arg(optional)]
@@ -45,9 +45,9 @@ pub(crate) enum Order {
         #[arg(key)]
         promised: u64,
     },
-    /// All lose their leader, then this node its patience, and everything is delivered.
+    /// Lets all nodes lose contact with the leader, times out this node, and delivers all messages.
     Elect(Node),
-    /// Tells what the disks hold.
+    /// Shows the contents of each disk.
     Log,
 }
 
@@ -92,7 +92,7 @@ impl Act for PaxosAct {
     }
 }
 
-/// Three members led by `n1`, with a bug or without.
+/// Three members led by `n1`, with an optional mutant.
 pub(crate) fn led(mutant: Option<Mutant>) -> Cluster {
     let options = Options {
         mutant,
@@ -103,7 +103,7 @@ pub(crate) fn led(mutant: Option<Mutant>) -> Cluster {
     cluster
 }
 
-/// The others stop hearing from their leader, the node loses patience, and everything is delivered.
+/// Lets the other nodes lose contact with the leader, times out this node, and delivers all messages.
 pub(crate) fn elect(cluster: &mut Cluster, id: NodeId) {
     let patience_ms = cluster.options().patience_us / 1_000;
     for other in cluster.ids() {
@@ -113,7 +113,7 @@ pub(crate) fn elect(cluster: &mut Cluster, id: NodeId) {
     cluster.deliver(&Which::default());
 }
 
-/// What the node has on its disk, after its snapshot.
+/// The accepted proposals on the node's disk, after its snapshot.
 pub(crate) fn on_disk(cluster: &Cluster, id: NodeId) -> Vec<(Slot, Vote)> {
     let mut votes = BTreeMap::new();
     for record in cluster.synced(id) {
@@ -126,8 +126,7 @@ pub(crate) fn on_disk(cluster: &Cluster, id: NodeId) -> Vec<(Slot, Vote)> {
     votes.into_iter().collect()
 }
 
-/// Replaces what the node has on disk, and starts it from that. The value that was accepted in slot 3 and ballot 2 is
-/// `v=3@b2`.
+/// Restarts the node from a disk with these records. The value accepted in slot 3 and ballot 2 is `v=3@b2`.
 pub(crate) fn start_with(cluster: &mut Cluster, id: NodeId, promised: u64, accepted: &[(u64, u64)]) {
     let origin = RequestId {
         node: id,

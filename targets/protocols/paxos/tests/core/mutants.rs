@@ -1,12 +1,11 @@
-//! Every planted bug is one: for each there is a scenario that ends in the anomaly that it is known for, and in which the
-//! clean core behaves.
+//! For each mutant, a scenario in which it causes its anomaly and the unmodified core does not.
 
 use splitbrain_paxos::{MUTANTS, Mutant, Options, ReadMode};
 use splitbrain_stage::{Answer, Which};
 
 use crate::cluster::{Cluster, elect, led, n, on_disk, start_with};
 
-/// Plays the scenario with the planted bug, or with none, and tells whether the anomaly was seen.
+/// Runs a scenario with or without the mutant, and returns whether the anomaly occurred.
 type Scenario = fn(Option<Mutant>) -> bool;
 
 fn scenario(mutant: Mutant) -> Scenario {
@@ -48,7 +47,8 @@ fn between(from: u16, to: u16) -> Which {
     Which::between(n(from), n(to))
 }
 
-/// `n2` promises a later ballot to `n3`, which goes no further, and may restart. Then `n1` proposes in the earlier one.
+/// `n2` promises a higher ballot to `n3`, which then stalls. `n2` optionally restarts, and `n1` proposes in
+/// the lower ballot.
 fn accepted_below_a_promise(mutant: Option<Mutant>, restarts: bool) -> bool {
     let mut cluster = led(mutant);
     cluster.partition(&[n(1)]);
@@ -103,7 +103,7 @@ fn answered_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
     answered && cluster.state(n(1)).is_empty()
 }
 
-/// `n1` and `n3` campaign at the same time, and `n2` hears of both.
+/// `n1` and `n3` start ballots at the same time, and `n2` receives both `Prepare`s.
 fn two_leaders_in_one_ballot(mutant: Option<Mutant>) -> bool {
     let mut cluster = with(3, mutant, &[]);
     for id in [n(1), n(3)] {
@@ -118,7 +118,7 @@ fn two_leaders_in_one_ballot(mutant: Option<Mutant>) -> bool {
     cluster.leads(n(1)) && cluster.leads(n(3)) && cluster.status(n(1)).term == cluster.status(n(3)).term
 }
 
-/// `x=1` is chosen by `n1` and `n2`. `n1` dies before it can tell.
+/// `n1` and `n2` choose `x=1`. `n1` crashes before it can announce that.
 fn chosen_write_replaced_by_the_next_leader(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant);
     let write = cluster.write(n(1), "x=1");
@@ -131,7 +131,7 @@ fn chosen_write_replaced_by_the_next_leader(mutant: Option<Mutant>) -> bool {
     cluster.leads(n(3)) && cluster.state(n(3)).is_empty()
 }
 
-/// A value was accepted in ballot 1 by the node that campaigns, and another in ballot 2 by the others, who chose it.
+/// The proposer accepted one value in ballot 1, and the other nodes chose a different one in ballot 2.
 fn value_of_a_lower_ballot_proposed_again(mutant: Option<Mutant>) -> bool {
     let mut cluster = with(3, mutant, &[]);
     start_with(&mut cluster, n(1), 1, &[(1, 1)]);
@@ -151,7 +151,7 @@ fn nothing_is_applied_behind_a_gap(mutant: Option<Mutant>) -> bool {
     cluster.answer(write).is_none()
 }
 
-/// Two of four are cut off from the other two.
+/// A cluster of four is partitioned into two halves.
 fn two_halves_that_both_decide(mutant: Option<Mutant>) -> bool {
     let mut cluster = with(4, mutant, &[]);
     elect(&mut cluster, n(1));
@@ -170,7 +170,7 @@ fn write_answered_by_a_leader_alone(mutant: Option<Mutant>) -> bool {
     cluster.answer(write).is_some()
 }
 
-/// `n3` holds a value that was never chosen, and hears that something is in that slot.
+/// `n3` has accepted a value that was never chosen, and learns that the slot is decided.
 fn learner_takes_its_own_value_for_the_chosen_one(mutant: Option<Mutant>) -> bool {
     let mut cluster = with(3, mutant, &[]);
     start_with(&mut cluster, n(3), 2, &[(1, 2)]);
@@ -208,7 +208,7 @@ fn slots_applied_in_another_order(mutant: Option<Mutant>) -> bool {
     cluster.state(n(1)) == "x=1"
 }
 
-/// All restart from their snapshots, of which each claims to have the last write.
+/// All nodes restart from snapshots that claim to include the last write.
 fn write_lost_between_snapshot_and_log(mutant: Option<Mutant>) -> bool {
     let settings = [
         ("snapshot-threshold-slots", "2"),

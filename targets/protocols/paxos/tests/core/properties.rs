@@ -1,7 +1,7 @@
-//! A cluster in a storm: messages are lost, repeated and overtaken, clocks run as they like, and the power fails between any
-//! two steps, with any part of the unsynced records on the disk. Whatever happens, the checks of [`splitbrain_stage`] hold after
-//! every step and local reads never go back, whether there is one leader or each proposes itself. Once the storm is over, a
-//! cluster with a leader serves its clients.
+//! Property tests under random faults. Messages are dropped, duplicated and reordered. Clocks advance
+//! arbitrarily, and power can fail between any two steps, keeping any prefix of the unsynced records. With or
+//! without a leader, the checks of [`splitbrain_stage`] must hold after every step and local reads must be
+//! monotonic. A cluster with a leader must serve clients once the faults end.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,11 @@ use splitbrain_stage::{Answer, Calm, Weather, weather};
 
 use crate::cluster::{Cluster, elect, n};
 
-/// After how many rounds a calm cluster is asked again: the storm's last messages may still depose a leader.
+/// The rounds after which a request to the healed cluster is retried, because delayed messages can still
+/// depose a leader.
 const CALM_ROUNDS_PATIENCE: u32 = 50;
 
-/// Something that happens.
+/// A randomly generated step.
 #[derive(Clone, Debug, Copy)]
 enum Happening {
     Weather(Weather),
@@ -33,10 +34,10 @@ fn happening() -> impl Strategy<Value = Happening> {
     ]
 }
 
-/// The cluster, and what the storm remembers.
+/// The cluster and the test's own state.
 struct Storm {
     cluster: Cluster,
-    /// How far the state had come that each node last showed to a local reader.
+    /// The version that each node last exposed to a local read.
     shown: BTreeMap<NodeId, Version>,
     writes: u64,
 }
@@ -87,7 +88,7 @@ impl Storm {
         }
     }
 
-    /// Everything works again.
+    /// Heals all faults.
     fn calms_down(mut self) {
         let calm = Calm {
             until_served: 200,

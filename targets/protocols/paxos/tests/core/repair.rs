@@ -1,11 +1,12 @@
-//! How a cluster gets over what was lost.
+//! Recovery from lost messages.
 
 use splitbrain_paxos::Options;
 use splitbrain_stage::Which;
 
 use crate::cluster::{Cluster, elect, n};
 
-/// However few of them fit into a message: else a healed cluster would wait a heartbeat for each.
+/// This holds however few proposals fit in a message. Otherwise a healed cluster would need one heartbeat per
+/// message.
 #[test]
 fn all_lost_proposals_are_repeated_with_one_heartbeat() {
     let mut options = Options::default();

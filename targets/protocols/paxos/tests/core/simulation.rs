@@ -38,7 +38,7 @@ fn the_same_seed_gives_the_same_trace() {
     });
 }
 
-/// Nobody promises that they come to an end, but they never disagree.
+/// Dueling proposers are not guaranteed to make progress, but they never disagree.
 #[test]
 fn rivals_are_slower_and_as_safe() {
     let rivals = Options {

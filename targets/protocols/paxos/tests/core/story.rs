@@ -1,5 +1,5 @@
-//! What happens, in words: a line for each message, change of role, application and answer. A ballot is written `b2`, and a
-//! value with its slot `3 x=1`.
+//! Formats events for golden scripts: one line for each message, role change, applied command and response. A
+//! ballot is written `b2`, and a value with its slot `3 x=1`.
 
 use splitbrain_consensus::{Role, Status};
 use splitbrain_paxos::Ballot;
@@ -12,7 +12,7 @@ fn kind(message: &Message) -> String {
     told.split(' ').next().unwrap_or_default().to_owned()
 }
 
-/// A message; none if it only tells that somebody is there.
+/// Formats a message, or returns `None` for a keepalive.
 pub(crate) fn message(message: &Message) -> Option<String> {
     let details = match message {
         Message::Heartbeat { .. } | Message::Alive { .. } => return None,
@@ -87,7 +87,7 @@ fn row(first: Slot, values: &[Value]) -> String {
     told.join(", ")
 }
 
-/// What is held, and by which ballots: `3 x=1 (b2)`.
+/// Accepted values with their ballots, such as `3 x=1 (b2)`.
 pub(crate) fn list(votes: &[(Slot, Vote)]) -> String {
     let told = votes.iter().map(|(slot, vote)| {
         let (value, ballot) = (value(&vote.value), ballot(vote.ballot));
@@ -96,7 +96,7 @@ pub(crate) fn list(votes: &[(Slot, Vote)]) -> String {
     told.collect::<Vec<_>>().join(", ")
 }
 
-/// What a node is: `leader of b1`.
+/// A node's role, such as `leader of b1`.
 pub(crate) fn stance(status: &Status) -> String {
     let ballot = ballot(Ballot(status.term));
     match (status.role, status.leader) {

@@ -1,10 +1,10 @@
-//! Changes of members that an administrator repeats, or takes back.
+//! Membership changes that an administrator repeats or replaces.
 
 use splitbrain_consensus::{Members, NodeId, Protocol};
 
 use crate::cluster::{Cluster, RaftCluster, n};
 
-/// Three voters with `n1` leading, a log that a newcomer needs a while for, and `n4`, which is not heard of.
+/// Three voters led by `n1`, a log that takes a new member some time to replicate, and a partitioned `n4`.
 fn without_the_newcomer() -> Cluster {
     let mut cluster = Cluster::with_mutant(3, None);
     cluster.add(n(4));
@@ -24,7 +24,7 @@ fn ids(ids: &[u16]) -> Vec<NodeId> {
     ids.iter().copied().map(NodeId).collect()
 }
 
-/// While it only catches up nobody's vote has changed.
+/// While the new member is only a learner, the voters have not changed.
 #[test]
 fn a_newcomer_that_never_comes_holds_up_no_other_change() {
     let mut cluster = without_the_newcomer();
@@ -54,7 +54,7 @@ fn members_that_are_so_already_are_not_changed() {
     assert!(!cluster.change_members(n(2), &ids(&[3, 2, 1])), "n2 follows");
 }
 
-/// It is not told that it has left, but notices that nobody leads it any more: its clients need not wait in vain.
+/// A removed node is not notified, but its election timeout clears its leader, so its clients fail fast.
 #[test]
 fn a_node_that_left_knows_no_leader_after_a_while() {
     let mut cluster = without_the_newcomer();

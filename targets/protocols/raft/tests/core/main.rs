@@ -1,6 +1,6 @@
-//! Tests of the Raft core from outside: golden scripts that read as storyboards, tests of the paper section by
-//! section, properties, and a proof for every planted bug that it is one. All of them drive whole cores through
-//! the contract, on a [`cluster`] whose clock, network and disks stand still until they are told to move.
+//! Black-box tests of the Raft core: golden scripts, tests of the paper section by section, property tests,
+//! and a scenario for every mutant. They drive cores through `Protocol`, mostly on a [`cluster`] whose
+//! clocks, network and disks advance only on command.
 
 mod changes;
 mod cluster;

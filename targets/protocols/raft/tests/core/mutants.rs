@@ -1,5 +1,4 @@
-//! Every planted bug is one: for each there is a scenario that ends in the anomaly that it is known for, and in
-//! which the clean core behaves.
+//! For each mutant, a scenario in which it causes its anomaly and the unmodified core does not.
 
 use splitbrain_consensus::{NodeId, Protocol};
 use splitbrain_raft::{MUTANTS, Mutant, Options, ReadMode};
@@ -7,7 +6,7 @@ use splitbrain_stage::{Answer, Which};
 
 use crate::cluster::{Cluster, RaftCluster, n};
 
-/// Plays the scenario with the planted bug, or with none, and tells whether the anomaly was seen.
+/// Runs a scenario with or without the mutant, and returns whether the anomaly occurred.
 type Scenario = fn(Option<Mutant>) -> bool;
 
 fn scenario(mutant: Mutant) -> Scenario {
@@ -41,7 +40,7 @@ fn every_planted_bug_shows_where_the_clean_core_behaves() {
     splitbrain_stage::assert_mutants_show(MUTANTS, scenario);
 }
 
-/// Where the cluster knows the votes of a campaign, but nothing after that is delivered.
+/// Delivers the messages of an election up to the votes, but nothing after them.
 fn campaign(cluster: &mut Cluster) {
     for kind in ["PreVote", "PreVoteReply", "RequestVote", "RequestVoteReply"] {
         cluster.deliver(&Which::of_kind(kind));
@@ -52,13 +51,13 @@ fn between(from: u16, to: u16) -> Which {
     Which::between(n(from), n(to))
 }
 
-/// How long the node will wait before it acts on its own.
+/// The time until the node's next deadline.
 fn patience_us(cluster: &Cluster, id: NodeId) -> u64 {
     let deadline = cluster.core(id).expect("a running node").deadline();
     deadline.micros_since(cluster.now(id))
 }
 
-/// The planted bug does not wait before it votes again.
+/// The mutant does not wait before it votes again.
 fn two_leaders_as_soon_as_a_voter_restarts(mutant: Option<Mutant>) -> bool {
     two_leaders_after_a_voter_restarts(mutant, 0)
 }
@@ -67,7 +66,8 @@ fn two_leaders_when_a_restarted_voter_has_waited(mutant: Option<Mutant>) -> bool
     two_leaders_after_a_voter_restarts(mutant, 200)
 }
 
-/// `n1` and `n3` campaign in the same term. `n2` elects the one, restarts, and after `wait_ms` is asked by the other.
+/// `n1` and `n3` campaign in the same term. `n2` votes for `n1`, restarts, and receives the request of `n3`
+/// after `wait_ms`.
 fn two_leaders_after_a_voter_restarts(mutant: Option<Mutant>, wait_ms: u64) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.advance_ms(200, &cluster.ids());
@@ -99,7 +99,7 @@ fn write_lost_to_a_leader_that_lacks_it(mutant: Option<Mutant>) -> bool {
     cluster.leads(n(3)) && cluster.state(n(3)).is_empty()
 }
 
-/// `n3` was cut off, and refuses what follows the write that it lacks.
+/// `n3` was partitioned, and rejects the entries after the write that it missed.
 fn follower_that_never_catches_up(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
@@ -134,7 +134,7 @@ fn committed_entry_overwritten_as_in_figure_8(mutant: Option<Mutant>) -> bool {
     }
     cluster.start_with_log(n(5), 3, Some(n(5)), &[1, 3]);
     cluster.crash(n(5), 0);
-    // It asks for term 3, hears that this is over, and campaigns in term 4.
+    // It sends a pre-vote for term 3, learns that this term is taken, and campaigns in term 4.
     cluster.elect(n(1));
     cluster.time_out(n(1));
     campaign(&mut cluster);
@@ -160,7 +160,8 @@ fn committed_entry_overwritten_as_in_figure_8(mutant: Option<Mutant>) -> bool {
     committed && cluster.terms(n(3))[1] == 3
 }
 
-/// A leader that is cut off logs a write, and then learns that another leader put something else there.
+/// A partitioned leader logs a write, and then learns that another leader has a different entry at that
+/// index.
 fn deposed_leader_applies_what_never_was(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
@@ -176,7 +177,7 @@ fn deposed_leader_applies_what_never_was(mutant: Option<Mutant>) -> bool {
     cluster.state(n(1)) != "b=kept"
 }
 
-/// Two of four are cut off from the other two.
+/// A cluster of four is partitioned into two halves.
 fn two_halves_that_both_commit(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(4, mutant);
     cluster.elect(n(1));
@@ -196,7 +197,7 @@ fn write_answered_by_a_leader_alone(mutant: Option<Mutant>) -> bool {
     cluster.answer(write).is_some()
 }
 
-/// The leader and a follower are cut off from the majority.
+/// The leader and a follower are partitioned from the majority.
 fn follower_shows_an_uncommitted_write(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(5, mutant);
     cluster.elect(n(1));
@@ -222,8 +223,8 @@ fn stale_read_index_of_a_deposed_leader(mutant: Option<Mutant>) -> bool {
     cluster.answer(read) == Some(&Answer::Result("x=old".into()))
 }
 
-/// `x=1` is committed by `n1` and `n2`. `n2` takes over and does not yet know; `n3` lacks the entry, so that its
-/// answer confirms the leadership of `n2` without committing anything.
+/// `n1` and `n2` commit `x=1`. `n2` becomes leader before it learns of the commit. `n3` lacks the entry, so
+/// its response confirms the leadership of `n2` without committing anything.
 fn stale_read_index_of_a_new_leader(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
@@ -279,7 +280,7 @@ fn write_lost_between_snapshot_and_log(mutant: Option<Mutant>) -> bool {
     cluster.state(n(1)) != "a=1 b=2"
 }
 
-/// `n3` misses so much that it gets a snapshot.
+/// `n3` falls so far behind that it receives a snapshot.
 fn follower_that_kept_its_old_state(mutant: Option<Mutant>) -> bool {
     let options = Options {
         snapshot_threshold_entries: 3,
@@ -307,7 +308,7 @@ fn follower_that_kept_its_old_state(mutant: Option<Mutant>) -> bool {
     cluster.result(read) != "a=5"
 }
 
-/// A node shows a write, restarts, and is asked again before it has heard from anybody.
+/// A node exposes a write, restarts, and receives another read before any message.
 fn node_that_went_backward(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
@@ -322,14 +323,14 @@ fn node_that_went_backward(mutant: Option<Mutant>) -> bool {
     cluster.answer(after) == Some(&Answer::Result("a=none".into()))
 }
 
-/// The leader's clock is a tenth slow and the others' are a tenth fast, which the bound allows. They elect another
-/// when their election timeout has passed, and the leader's own clock has not yet counted as much.
+/// The leader's clock is 10% slow and the others' are 10% fast, which the bound allows. They elect a new
+/// leader after their election timeout, before that much time has passed on the old leader's clock.
 fn stale_lease_read_on_drifting_clocks(mutant: Option<Mutant>) -> bool {
     const HEARTBEATS_MAX: u32 = 1_000;
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
     cluster.write(n(1), "x=old");
-    // Until n2 happens to be of little patience, and n3 of more.
+    // Repeat until n2 draws a short election timeout and n3 a longer one.
     let mut impatient = false;
     for _ in 0..HEARTBEATS_MAX {
         cluster.time_out(n(1));
@@ -373,7 +374,7 @@ fn answered_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
     answered
 }
 
-/// `n4` is to replace `n3` just when these are on different sides of a cut: figure 10.
+/// `n4` replaces `n3` while they are on different sides of a partition (figure 10).
 fn old_and_new_voters_that_both_commit(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.add(n(4));

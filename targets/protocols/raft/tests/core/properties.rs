@@ -1,7 +1,7 @@
-//! A cluster in a storm: messages are lost, repeated, overtaken and come back from long ago, clocks run as they
-//! like, and the power fails between any two steps, with any part of the unsynced records on the disk. Whatever
-//! happens, the checks of [`crate::cluster`] hold after every step, local reads never go back, and once the storm
-//! is over the cluster serves its clients.
+//! Property tests under random faults. Messages are dropped, duplicated, reordered and replayed much later.
+//! Clocks advance arbitrarily, and power can fail between any two steps, keeping any prefix of the unsynced
+//! records. The checks of [`crate::cluster`] must hold after every step, local reads must be monotonic, and
+//! the cluster must serve clients once the faults end.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +16,10 @@ use crate::cluster::{Cluster, RaftCluster, Replayed, n};
 
 const VOTERS: u16 = 3;
 const NODES: u16 = 4;
-/// How long the calm cluster may take to serve a client, in heartbeat intervals.
+/// How long the healed cluster may take to serve a client, in heartbeat intervals.
 const CALM_INTERVALS_MAX: u32 = 200;
 
-/// Something that happens.
+/// A randomly generated step.
 #[derive(Clone, Debug)]
 enum Happening {
     /// A message arrives, not necessarily the oldest.
@@ -27,7 +27,7 @@ enum Happening {
     /// A message arrives, and may arrive again.
     DeliverCopy(Index),
     Lose(Index),
-    /// Messages that arrived earlier arrive once more.
+    /// Redelivers earlier messages.
     Echo(Vec<Index>),
     Time(NodeId, u64),
     Sync(NodeId),
@@ -63,11 +63,11 @@ fn happening() -> impl Strategy<Value = Happening> {
     ]
 }
 
-/// The cluster, and what the storm remembers.
+/// The cluster and the test's own state.
 struct Storm {
     cluster: Cluster,
     delivered: Vec<Envelope<Message>>,
-    /// How far the state had come that each node last showed to a local reader.
+    /// The version that each node last exposed to a local read.
     shown: BTreeMap<NodeId, Version>,
     writes: u64,
 }
@@ -145,7 +145,7 @@ impl Storm {
     fn read(&mut self, id: NodeId, mode: ReadMode) {
         let request = self.cluster.read(id, mode, "k1");
         let answered = matches!(self.cluster.answer(request), Some(Answer::Result(_)));
-        // Only a leader answers the latter on the spot.
+        // Only a leader serves a `LeaderLocal` read immediately.
         if matches!(mode, ReadMode::FollowerLocal | ReadMode::LeaderLocal) && answered {
             let applied = self.cluster.status(id).applied;
             let before = self.shown.insert(id, applied).unwrap_or_default();
@@ -153,8 +153,7 @@ impl Storm {
         }
     }
 
-    /// All nodes run, disks and links are well, and clocks run alike. Returns whether some client's write is
-    /// answered in time, and then all nodes of the membership hold the same.
+    /// Heals all faults. Returns whether a write then succeeds in time.
     fn calms_down(&mut self) -> bool {
         for id in self.cluster.ids() {
             if self.cluster.core(id).is_none() {
@@ -180,9 +179,9 @@ impl Storm {
     }
 }
 
-/// A node that starts from these records is deaf to candidates for an election timeout. Then it gives the vote of its
-/// term to whom it gave it before, and to nobody else.
-/// (That its term and log come back is checked at every start of a node.)
+/// Checks that a node that starts from these records ignores vote requests for an election timeout, and then
+/// grants its vote only to the candidate that it already voted for, if any. (Recovery of the term and log is
+/// checked at every start.)
 fn assert_vote_is_remembered(id: NodeId, records: &[Record]) {
     let replayed = Replayed::of(records);
     let term = Term(replayed.term);

@@ -1,4 +1,4 @@
-//! How ZAB is staged. A zxid is written `2.7`.
+//! The test cluster for ZAB. A zxid is written `2.7`.
 
 use std::str::FromStr;
 
@@ -30,7 +30,7 @@ impl FromStr for At {
     }
 }
 
-/// What only scripts of ZAB can say.
+/// The script commands that are specific to ZAB.
 #[derive(goldenscript::Command)]
 pub(crate) enum Order {
     /// Restarts a node from a disk with this history: `disk n1 accepted=2 current=1 1.1 1.2`.
@@ -43,9 +43,9 @@ pub(crate) enum Order {
         #[arg(key)]
         current: u32,
     },
-    /// A client that has seen so much connects to the node.
+    /// Connects a client with this last seen zxid to the node.
     Connect { node: Node, last_seen: At },
-    /// Tells the histories on the disks.
+    /// Shows the history on each disk.
     Log,
 }
 
@@ -98,7 +98,7 @@ impl Act for ZabAct {
     }
 }
 
-/// A cluster with a bug, or without, that has run until it has a leader.
+/// A cluster, with an optional mutant, that has run until it has a leader.
 pub(crate) fn settled(voters: u16, observers: u16, mutant: Option<Mutant>) -> Cluster {
     let options = Options {
         mutant,
@@ -126,7 +126,7 @@ pub(crate) fn written(cluster: &Cluster, id: NodeId) -> Vec<Txn> {
     log
 }
 
-/// Replaces what the node has on disk by a history, and starts it from that. The command of 2.4 is `v=2.4`.
+/// Restarts the node from a disk with this history. The command of 2.4 is `v=2.4`.
 pub(crate) fn start_with(
     cluster: &mut Cluster,
     id: NodeId,
@@ -154,7 +154,7 @@ pub(crate) fn start_with(
     cluster.start_with(id, epochs.into_iter().chain(txns).collect());
 }
 
-/// Asks the node that these be the members. Returns whether it took that up.
+/// Requests a membership change, and returns whether the node accepted it.
 pub(crate) fn change_members(cluster: &mut Cluster, id: NodeId, members: &[u16]) -> bool {
     let mut taken = false;
     let members: Vec<_> = members.iter().copied().map(NodeId).collect();
@@ -162,7 +162,7 @@ pub(crate) fn change_members(cluster: &mut Cluster, id: NodeId, members: &[u16])
     taken
 }
 
-/// Whether the node lets a client in that has seen so much.
+/// Whether the node admits a client with this last seen zxid.
 pub(crate) fn admits(cluster: &Cluster, id: NodeId, last_seen: Zxid) -> bool {
     cluster
         .core(id)

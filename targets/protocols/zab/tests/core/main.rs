@@ -1,6 +1,6 @@
-//! Tests of the ZAB core from outside: golden scripts that read as storyboards, tests of the papers section by section,
-//! and a proof for every planted bug that it is one. All of them drive whole cores through the contract, on a
-//! [`splitbrain_stage::Stage`] whose clocks, network and disks stand still until they are told to move.
+//! Black-box tests of the ZAB core: golden scripts, tests of the papers section by section, and tests that
+//! expose each mutant. They drive cores through `Protocol`, mostly on a [`splitbrain_stage::Stage`] whose
+//! clocks, network and disks advance only on command.
 
 mod cluster;
 mod golden;

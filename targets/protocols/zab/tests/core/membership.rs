@@ -1,4 +1,4 @@
-//! Observers that come and go.
+//! Adding and removing observers.
 
 use splitbrain_consensus::{NodeId, Protocol};
 
@@ -15,7 +15,7 @@ fn observers(cluster: &Cluster, id: NodeId) -> Vec<NodeId> {
     cluster.core(id).expect("a running node").members().observers
 }
 
-/// Writes `x` at the leader, and tells what each observer then holds.
+/// Writes `x` at the leader, and returns its value at each observer.
 fn seen(cluster: &mut Cluster, leader: NodeId, x: u32) -> [String; 2] {
     cluster.write(leader, &format!("x={x}"));
     cluster.run_ms(1_000);

@@ -1,11 +1,11 @@
-//! For planted bugs that the simulator's invariants cannot see, or see seldom: that each is one.
+//! Scenarios for the mutants that the simulator's invariants detect rarely or never.
 
 use splitbrain_zab::message::{Epoch, Zxid};
 use splitbrain_zab::{Mutant, Options, ReadMode};
 
 use crate::cluster::{Cluster, admits, n, settled, start_with};
 
-/// The same story with the bug and without it: whether they end alike.
+/// Runs a scenario with and without the mutant, and compares the results.
 fn differ(
     mutant: Mutant,
     story: impl Fn(&mut Cluster) -> String,

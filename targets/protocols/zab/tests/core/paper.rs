@@ -11,8 +11,8 @@ fn zxid(epoch: u32, counter: u32) -> Zxid {
     Zxid::new(Epoch(epoch), counter)
 }
 
-/// DSN paper, phase 1: the new epoch is later than any that a quorum has accepted; a server that accepted a later one
-/// is none of the leader's.
+/// DSN paper, phase 1: the new epoch is higher than any that a quorum has accepted. A server that has
+/// accepted a higher one does not follow the leader.
 #[test]
 fn phase_1_epochs_only_grow() {
     let mut cluster = settled(3, 0, None);
@@ -38,7 +38,7 @@ fn phase_1_a_promise_survives_a_restart() {
     }
 }
 
-/// DSN paper, phase 2: history and epoch are taken over atomically.
+/// DSN paper, phase 2: the history and the epoch are adopted atomically.
 #[test]
 fn phase_2_history_and_epoch_are_one_record() {
     let mut cluster = Cluster::new(3, 0, Options::default());
@@ -55,7 +55,7 @@ fn phase_2_history_and_epoch_are_one_record() {
     assert_eq!(txns.iter().map(|txn| txn.zxid).collect::<Vec<_>>(), [zxid(1, 2)]);
 }
 
-/// DSN paper, phase 2: the initial history is delivered before anything of the new epoch, and all of it.
+/// DSN paper, phase 2: the entire initial history is delivered before any transaction of the new epoch.
 #[test]
 fn phase_2_the_initial_history_is_committed_first() {
     let mut cluster = Cluster::new(3, 0, Options::default());
@@ -93,7 +93,7 @@ fn phase_3_a_crash_before_the_quorums_sync_may_lose_the_write_and_nobody_was_tol
     assert_eq!(cluster.state(n(1)), "");
 }
 
-/// DSN paper, §III, agreement: what any server delivered, every later leader has.
+/// DSN paper, §III, agreement: every later leader has each transaction that any server delivered.
 #[test]
 fn committed_transactions_survive_every_minority() {
     for lost in 1..=5 {
@@ -109,7 +109,8 @@ fn committed_transactions_survive_every_minority() {
     }
 }
 
-/// DSN paper, §III, global primary order: a deposed leader's proposals come to nothing once another is established.
+/// DSN paper, §III, global primary order: a deposed leader's proposals never commit once another leader is
+/// established.
 #[test]
 fn a_deposed_leader_commits_nothing() {
     let mut cluster = settled(5, 0, None);
@@ -126,10 +127,10 @@ fn a_deposed_leader_commits_nothing() {
     }
 }
 
-/// Medeiros 2012, §3.2: a vote with the later epoch wins, then with the later zxid, then with the greater number.
+/// Medeiros 2012, §3.2: votes are ordered by epoch, then zxid, then server ID.
 #[test]
 fn fast_leader_election_orders_votes() {
-    // Per server, its current epoch and its history, and who is to lead.
+    // Each server's current epoch and history, and the expected leader.
     type Histories = [(u32, &'static [(u32, u32)]); 3];
     let cases: [(Histories, u16); 4] = [
         ([(1, &[(1, 1)]), (1, &[(1, 1)]), (1, &[(1, 1)])], 3),
@@ -150,7 +151,7 @@ fn fast_leader_election_orders_votes() {
     }
 }
 
-/// ZooKeeper's observers: they learn, and have no part in quorums.
+/// ZooKeeper's observers receive commits, but do not count toward quorums.
 #[test]
 fn observers_neither_vote_nor_count() {
     let mut cluster = settled(3, 3, None);
@@ -172,7 +173,7 @@ fn observers_neither_vote_nor_count() {
     assert_eq!(cluster.leader(), None);
 }
 
-/// ZooKeeper's sync: a read behind it sees all that was committed before, at any server, while the leader stays.
+/// ZooKeeper's sync: without a leader change, a read after it on any server sees all earlier commits.
 #[test]
 fn a_synced_read_sees_what_was_written_before() {
     let mut cluster = settled(5, 1, None);
@@ -187,7 +188,7 @@ fn a_synced_read_sees_what_was_written_before() {
     }
 }
 
-/// The claim of local reads: a server's state never goes back, also across its restart and in other company.
+/// Local reads are monotonic at each server, even across a restart and with a different quorum.
 #[test]
 fn a_restarted_server_serves_nobody_before_it_is_where_it_was() {
     let mut cluster = settled(3, 0, None);
@@ -201,7 +202,7 @@ fn a_restarted_server_serves_nobody_before_it_is_where_it_was() {
     assert_eq!(cluster.result(after), "x=1");
 }
 
-/// DSN paper, phase 2: a history of which nothing is left but a snapshot is taken over, too; the state may be empty.
+/// DSN paper, phase 2: a history that consists only of a snapshot is adopted too, even if the state is empty.
 #[test]
 fn phase_2_an_empty_snapshot_replaces_the_log() {
     let options = Options {

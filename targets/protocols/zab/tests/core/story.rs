@@ -1,11 +1,11 @@
-//! What happens, in words.
+//! Formats events for golden scripts.
 
 use splitbrain_consensus::{Role, Status};
 use splitbrain_stage::text;
 use splitbrain_zab::channel::Frame;
 use splitbrain_zab::message::{Message, Notification, Packet, Payload, Request, Txn};
 
-/// A message; none if it only keeps a connection alive.
+/// Formats a message, or returns `None` for a keepalive.
 pub(crate) fn message(message: &Message) -> Option<String> {
     match message {
         Message::Notification(Notification {
@@ -66,7 +66,7 @@ fn payload(payload: &Payload) -> String {
     }
 }
 
-/// Where a server stands: `leader of epoch 2`.
+/// A server's role, such as `leader of epoch 2`.
 pub(crate) fn stance(status: &Status) -> String {
     let epoch = status.term;
     match (status.role, status.leader) {

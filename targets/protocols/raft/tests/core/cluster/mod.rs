@@ -1,7 +1,7 @@
-//! How Raft is staged.
+//! The test cluster for Raft.
 //!
-//! Without a mutant, every step is also checked against the node's disk: the core's memory must equal its records, and
-//! a message may only promise what is durable.
+//! Without a mutant, every step is also checked against the node's disk: the core's memory must equal its
+//! records, and a message may only depend on durable state.
 
 mod orders;
 mod promises;
@@ -93,15 +93,16 @@ fn describe(Envelope { from, to, message }: &Envelope<Message>) -> String {
     format!("{from} to {to}: {}", story::message(message))
 }
 
-/// What tests do with a cluster of Raft, beyond what the stage offers.
+/// Raft-specific operations on a test cluster.
 pub(crate) trait RaftCluster {
     /// A new cluster with default options.
     fn with_mutant(voters: u16, mutant: Option<Mutant>) -> Self;
-    /// All wait for the minimum election timeout, then this node campaigns, and everything is delivered.
+    /// Advances all clocks by the minimum election timeout, starts an election on this node, and delivers all
+    /// messages.
     fn elect(&mut self, id: NodeId);
-    /// What the node has written, synced or not.
+    /// The state in the node's records, synced or not.
     fn replayed(&self, id: NodeId) -> Replayed;
-    /// The terms of its entries, as the paper draws logs.
+    /// The term of each entry, as in the paper's figures.
     fn terms(&self, id: NodeId) -> Vec<u64>;
     /// Restarts the node at `term`, with entries of these terms. The command at index 4 of term 2 is `v=4@2`.
     fn start_with_log(&mut self, id: NodeId, term: u64, vote: Option<NodeId>, terms: &[u64]);

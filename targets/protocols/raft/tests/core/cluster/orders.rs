@@ -1,4 +1,4 @@
-//! The commands that only Raft's scripts have.
+//! The script commands that are specific to Raft.
 
 use splitbrain_consensus::NodeId;
 use splitbrain_stage::{Node, which};
@@ -19,7 +19,8 @@ pub(crate) enum Order {
     },
     /// From now on records are synced as soon as they are written.
     DisksAtOnce,
-    /// All wait for the minimum election timeout, then this node campaigns, and everything is delivered.
+    /// Advances all clocks by the minimum election timeout, starts an election on this node, and delivers all
+    /// messages.
     Elect(Node),
     /// Delivers the messages that are in flight now, and no others.
     Step {
@@ -54,7 +55,7 @@ pub(crate) enum Order {
     Members { node: Node, voters: Vec<Node> },
     /// An administrator asks the node to transfer leadership.
     Transfer { node: Node, to: Node },
-    /// Shows what these nodes, or all, have written.
+    /// Shows the records of these nodes, or of all nodes.
     Log(#[arg(optional)] Vec<Node>),
     /// Shows the logs as the paper does, by the terms of their entries.
     Terms,

@@ -1,13 +1,13 @@
-//! What a message promises about its sender's disk. Checked as it leaves: "updated on stable storage before
-//! responding to RPCs" (figure 2).
+//! Checks each outgoing message against its sender's disk: "updated on stable storage before responding to
+//! RPCs" (figure 2).
 
 use splitbrain_consensus::NodeId;
 use splitbrain_raft::message::{AppendOutcome, Message};
 
 use super::Replayed;
 
-/// Panics unless the message speaks only of what would survive a crash at this moment. `synced` is what the sender
-/// has on disk, `written` what it will have there.
+/// Panics unless the message depends only on state that would survive a crash now. `synced` is the sender's
+/// durable state, and `written` also includes its unsynced records.
 pub(super) fn assert_durable(
     from: NodeId,
     to: NodeId,
@@ -16,14 +16,14 @@ pub(super) fn assert_durable(
     written: &Replayed,
 ) {
     let term = message.term().0;
-    // Of an earlier term: it was true when that ended, and binds nobody now.
+    // A message from an earlier term was valid in that term, and is no longer binding.
     if term < written.term {
         return;
     }
     match message {
         Message::RequestVote { .. } => assert_vote(synced, term, from),
         Message::RequestVoteReply { granted: true, .. } => assert_vote(synced, term, to),
-        // A leader commits only what it has on disk itself.
+        // A leader commits only entries that it has persisted itself.
         Message::AppendEntries { commit_index, .. } => assert!(
             synced.last_index() >= commit_index.0,
             "{from} leads, commits {} and has {} on disk",

@@ -1,5 +1,5 @@
-//! What a reader of the records alone would conclude: term, vote, snapshot and log. Written apart from the core,
-//! so that the two can be compared.
+//! Reconstructs the term, vote, snapshot and log from the records alone. It is independent of the core's
+//! recovery code, so that the two can be compared.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +47,7 @@ impl Replayed {
         last.unwrap_or(self.snapshot_index())
     }
 
-    /// Panics unless the core's memory is what its records say: they are all that a restart would leave.
+    /// Panics unless the core's memory matches its records, which are all that survives a restart.
     pub(crate) fn assert_equals(&self, core: &Raft) {
         let status = core.status();
         assert_eq!(status.term, self.term, "the term in memory and on disk");

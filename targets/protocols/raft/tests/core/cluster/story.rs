@@ -1,5 +1,5 @@
-//! What happens, in words: one short line for each message, change of role, commitment and answer. A position in
-//! the log is written `index@term`, a term `t2`, a request `#1`.
+//! Formats events for golden scripts: one line for each message, role change, commit and response. A log
+//! position is written `index@term`, a term `t2`, and a request `#1`.
 
 use std::fmt::Display;
 
@@ -149,7 +149,7 @@ pub(crate) fn record(record: &Record) -> String {
     }
 }
 
-/// What a node is: `leader of t1`, `follower of n1 in t1`.
+/// A node's role, such as `leader of t1` or `follower of n1 in t1`.
 pub(crate) fn role(status: &Status) -> String {
     let term = status.term;
     match (status.role, status.leader) {

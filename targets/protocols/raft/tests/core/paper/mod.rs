@@ -1,5 +1,6 @@
-//! The paper, section by section: `s5_1_…` is §5.1 of the extended version of 2014, `thesis_s6_4_1_…` is §6.4.1 of
-//! the thesis. These tests look at one node at a time; how nodes act together is told by the golden scripts.
+//! Tests of the paper, section by section: `s5_1_…` is §5.1 of the 2014 extended version, and
+//! `thesis_s6_4_1_…` is §6.4.1 of the thesis. Each test examines a single node. The golden scripts cover
+//! interactions between nodes.
 
 mod s5_1_terms;
 mod s5_2_election;
@@ -17,13 +18,13 @@ use splitbrain_raft::{Membership, Options, Raft};
 
 use crate::cluster::n;
 
-/// One node, `n1`, whose disk syncs at once.
+/// A single node, `n1`, whose disk syncs immediately.
 struct Solo {
     core: Raft,
     now: Time,
 }
 
-/// What one input made of it.
+/// The output that one input produced.
 #[derive(Debug, Default)]
 struct Outcome {
     /// Messages that did not have to wait for the disk.
@@ -35,13 +36,13 @@ struct Outcome {
 }
 
 impl Outcome {
-    /// All messages, in whatever order.
+    /// All messages, in no particular order.
     fn messages(&self) -> Vec<&Message> {
         let all = self.at_once.iter().chain(&self.after_sync);
         all.map(|(_, message)| message).collect()
     }
 
-    /// The one message.
+    /// The only message.
     fn message(&self) -> &Message {
         let messages = self.messages();
         assert_eq!(messages.len(), 1, "{messages:?}");
@@ -54,12 +55,12 @@ impl Outcome {
 }
 
 impl Solo {
-    /// One of so many voters, at its first start.
+    /// A new node in a cluster of `voters` voters.
     fn new(voters: u16) -> Self {
         Self::start(voters, 1, Vec::new())
     }
 
-    /// One of three, with entries of these terms, in the term of the last.
+    /// One of three voters, with entries of these terms. Its current term is that of the last entry.
     fn with_log(terms: &[u64]) -> Self {
         let mut records = vec![vote(terms.last().copied().unwrap_or(0), None)];
         records.extend(entries(1, terms).into_iter().map(Record::Entry));
@@ -84,7 +85,7 @@ impl Solo {
         solo
     }
 
-    /// Everything that it wants done, until it wants no more.
+    /// Collects output until there is no more.
     fn outcome(&mut self) -> Outcome {
         let mut outcome = Outcome::default();
         loop {
@@ -105,7 +106,7 @@ impl Solo {
         self.outcome()
     }
 
-    /// Time passes until it acts by itself.
+    /// Advances the clock to the node's next deadline.
     fn time_out(&mut self) -> Outcome {
         self.now = self.core.deadline();
         self.core.tick(self.now);
@@ -118,8 +119,8 @@ impl Solo {
         self.outcome()
     }
 
-    /// Campaigns in the next term, with the blessing of `n2` and `n3`: one too many among three, and just enough
-    /// among five.
+    /// Starts an election in the next term, with pre-votes from `n2` and `n3`. That is a majority of three or
+    /// of five voters.
     fn campaign(&mut self) {
         self.time_out();
         let term = self.term() + 1;
@@ -127,7 +128,7 @@ impl Solo {
         self.receive(3, pre_vote_reply(term));
     }
 
-    /// Leads the next term.
+    /// Wins the election for the next term.
     fn lead(&mut self) -> Outcome {
         self.campaign();
         let term = self.term();
@@ -142,7 +143,7 @@ impl Solo {
         self.core.status().committed.0
     }
 
-    /// The terms of its entries.
+    /// The term of each entry.
     fn log(&self) -> Vec<u64> {
         use splitbrain_consensus::Inspect;
         let last = self.core.status().last.0;
@@ -226,7 +227,7 @@ fn matched(term: u64, match_index: u64) -> Message {
     }
 }
 
-/// Whether the answer says that the entries fitted, and up to where.
+/// The match index, if the response reports success.
 fn matched_up_to(message: &Message) -> Option<u64> {
     match message {
         Message::AppendEntriesReply {

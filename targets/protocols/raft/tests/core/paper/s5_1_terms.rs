@@ -1,4 +1,4 @@
-//! §5.1, Raft basics: terms, and what they do to a node.
+//! §5.1, Raft basics: terms and their effect on a node.
 
 use splitbrain_consensus::Role;
 
@@ -44,7 +44,7 @@ fn s5_1_a_later_term_makes_candidate_and_leader_a_follower() {
     }
 }
 
-/// An answer to a question of an earlier term says nothing about this one.
+/// A response from an earlier term has no effect in the current one.
 #[test]
 fn s5_1_an_answer_of_an_earlier_term_counts_for_nothing() {
     let mut candidate = Solo::with_log(&[1]);

@@ -154,8 +154,9 @@ fn s5_2_leaders_and_granted_votes_reset_the_election_timeout_and_nothing_else_do
     assert!(node.core.deadline() > deadline);
 }
 
-/// A candidate's own vote counts once it is on disk, even where no other is needed: else it could vote for another in
-/// the same term after a restart. That an earlier term's is there does not help.
+/// A candidate's own vote counts only once it is durable, even if it needs no other votes. Otherwise it could
+/// vote for another candidate in the same term after a restart. A durable vote from an earlier term is not
+/// enough.
 #[test]
 fn s5_2_a_candidate_leads_only_when_its_own_vote_is_on_disk() {
     let mut alone = Solo::new(1);

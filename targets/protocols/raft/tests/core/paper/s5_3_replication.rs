@@ -1,9 +1,9 @@
-//! §5.3, log replication: what a follower does with `AppendEntries`, and a leader with the answers.
+//! §5.3, log replication: how a follower handles `AppendEntries`, and how a leader handles the responses.
 
 use super::*;
 
 /// Figure 2, AppendEntries 2: "Reply false if log doesn't contain an entry at prevLogIndex whose term matches
-/// prevLogTerm". And the end of §5.3: what the rejection tells.
+/// prevLogTerm". The rejection includes the backtracking hint from the end of §5.3.
 #[test]
 fn s5_3_the_consistency_check_tells_where_the_logs_may_meet() {
     let conflict = |term: Option<u64>, first: u64| (term.map(Term), Index(first));
@@ -54,8 +54,8 @@ fn s5_3_a_conflicting_entry_goes_with_all_after_it() {
     );
 }
 
-/// The converse: entries that agree delete nothing, though they end before the log does. A late message must not
-/// take back what a newer one brought, which may be committed.
+/// Conversely, matching entries delete nothing, even if they end before the log does. A delayed message must
+/// not remove entries from a newer one, because they may be committed.
 #[test]
 fn s5_3_an_overtaken_message_deletes_nothing() {
     let mut follower = Solo::with_log(&[1]);
@@ -99,7 +99,7 @@ fn s5_3_a_majority_commits_and_each_entry_is_applied_once() {
     assert_eq!(leader.committed(), 1);
 }
 
-/// Leader Append-Only (figure 3): what a leader holds it keeps, whatever it is told.
+/// Leader Append-Only (figure 3): no response makes a leader overwrite or delete its entries.
 #[test]
 fn s5_3_no_answer_makes_a_leader_change_its_log() {
     let mut leader = Solo::with_log(&[1, 1, 2]);

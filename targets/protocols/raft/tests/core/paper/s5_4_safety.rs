@@ -1,4 +1,4 @@
-//! §5.4, safety: who may lead, and what counts as committed.
+//! §5.4, safety: the election restriction and the commit rule.
 
 use super::*;
 
@@ -26,7 +26,7 @@ fn s5_4_1_a_vote_goes_only_to_a_log_that_is_at_least_as_up_to_date() {
     }
 }
 
-/// §5.4.1: a refusal leaves the vote free for a better candidate of the same term.
+/// §5.4.1: a node that rejects a candidate can still vote for another in the same term.
 #[test]
 fn s5_4_1_a_refused_candidate_does_not_use_up_the_vote() {
     let mut voter = Solo::with_log(&[1, 1]);

@@ -39,7 +39,7 @@ fn s6_a_membership_is_in_force_when_it_is_in_the_log() {
     assert_eq!(asked(&node.time_out()), BTreeSet::from([2, 3, 4, 5]));
 }
 
-/// ... and when it is deleted, the one before it is.
+/// If that entry is deleted, the node reverts to the previous configuration.
 #[test]
 fn s6_a_deleted_membership_is_no_longer_in_force() {
     let mut node = with_membership(3, membership(&[1, 4, 5], &[1, 2, 3]));
@@ -83,7 +83,7 @@ fn s6_a_node_that_is_to_leave_campaigns_and_its_own_vote_does_not_count() {
     assert_eq!(leaving.core.status().role, Role::Leader);
 }
 
-/// Once it knows that the membership which leaves it out is committed, it has no reason to campaign.
+/// A node stops campaigning once it knows that the configuration that removes it is committed.
 #[test]
 fn s6_a_node_that_has_left_does_not_campaign() {
     let mut node = with_membership(3, membership(&[2, 3], &[]));
@@ -93,7 +93,7 @@ fn s6_a_node_that_has_left_does_not_campaign() {
     assert_eq!(node.core.status().role, Role::Follower);
 }
 
-/// A node may be asked for its vote before it knows that it has one.
+/// A node can receive `RequestVote` before it learns of the configuration that the candidate uses.
 #[test]
 fn s6_a_node_votes_although_its_own_log_does_not_name_the_candidate() {
     let mut node = Solo::new(3);

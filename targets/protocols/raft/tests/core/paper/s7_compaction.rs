@@ -1,4 +1,4 @@
-//! §7, log compaction: `InstallSnapshot` as figure 13 has it.
+//! §7, log compaction: `InstallSnapshot` as specified in figure 13.
 
 use splitbrain_consensus::{Inspect, Version};
 
@@ -23,7 +23,7 @@ fn received(outcome: &Outcome) -> u64 {
     }
 }
 
-/// Figure 13, 2 to 4: pieces are written at their offset, and answered until the last has come.
+/// Figure 13, 2 to 4: each chunk is written at its offset and acknowledged, until the last one arrives.
 #[test]
 fn s7_pieces_are_gathered_in_order_and_others_answered_with_where_to_go_on() {
     let mut node = Solo::with_log(&[1]);
@@ -58,7 +58,8 @@ fn s7_a_newer_snapshot_starts_from_its_first_piece() {
     assert_eq!(matched_up_to(done.message()), Some(6));
 }
 
-/// Figure 13, 6 and 7: what follows the snapshot's last entry stays if the log has that entry; else all goes.
+/// Figure 13, 6 and 7: if the log contains the snapshot's last entry, later entries are retained. Otherwise
+/// the log is discarded.
 #[test]
 fn s7_a_snapshot_keeps_the_log_only_where_it_agrees() {
     let mut agrees = Solo::with_log(&[1, 1, 2, 2]);
@@ -77,7 +78,7 @@ fn s7_a_snapshot_brings_its_membership() {
     assert_eq!(node.core.voters(), [n(1), n(2), n(7)]);
 }
 
-/// A snapshot that ends where the follower has already committed holds nothing new, and takes nothing back.
+/// A snapshot that ends at or before the follower's commit index changes nothing.
 #[test]
 fn s7_a_snapshot_of_what_is_committed_changes_nothing() {
     let mut node = Solo::with_log(&[1, 1, 2]);
@@ -88,7 +89,7 @@ fn s7_a_snapshot_of_what_is_committed_changes_nothing() {
     assert_eq!(node.log(), [1, 1, 2, 3]);
 }
 
-/// After a snapshot, entries that it covers may still arrive. They are committed, and so they agree.
+/// Entries that a snapshot covers can still arrive after it. They are committed, so they match.
 #[test]
 fn s7_entries_from_before_the_snapshot_are_accepted_unseen() {
     let mut node = Solo::with_log(&[1]);
@@ -98,7 +99,7 @@ fn s7_entries_from_before_the_snapshot_are_accepted_unseen() {
     assert_eq!(node.log(), [3], "of the three, one was new");
 }
 
-/// A node starts from its snapshot and the log after it; what the snapshot holds is committed.
+/// A node recovers from its snapshot and the log after it. The snapshot's entries are committed.
 #[test]
 fn s7_a_restart_restores_the_snapshot_and_the_log_after_it() {
     let snapshot = Record::Snapshot(Snapshot {

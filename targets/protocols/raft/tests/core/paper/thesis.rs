@@ -19,7 +19,7 @@ fn thesis_s3_10_timeout_now_starts_a_campaign_that_says_why() {
     assert_eq!(campaign.messages(), [&asks, &asks]);
 }
 
-/// §3.10: a request to campaign that comes late belongs to a term that is over.
+/// §3.10: a delayed `TimeoutNow` from an earlier term is ignored.
 #[test]
 fn thesis_s3_10_timeout_now_of_an_earlier_term_is_ignored() {
     let mut node = Solo::with_log(&[2]);
@@ -98,8 +98,8 @@ fn thesis_s6_4_1_a_lease_ends_in_time_whatever_the_clocks_do_within_the_bound() 
     }
 }
 
-/// §6.4.1: leases rest on "the servers' promise not to vote" for an election timeout (§4.2.3). A voter keeps it also
-/// where the candidate's term reached it first by another message.
+/// §6.4.1: leases depend on "the servers' promise not to vote" for an election timeout (§4.2.3). A voter
+/// keeps that promise even if it has already adopted the candidate's term from another message.
 #[test]
 fn thesis_s6_4_1_a_voter_of_a_lease_is_deaf_in_a_term_that_it_adopted_otherwise() {
     let mut voter = Solo::new(3);
@@ -114,7 +114,8 @@ fn thesis_s6_4_1_a_voter_of_a_lease_is_deaf_in_a_term_that_it_adopted_otherwise(
     assert_eq!(answer.message(), &vote_reply(2, true));
 }
 
-/// §9.6: a pre-vote binds nobody: no term, no vote, nothing on disk, and as many as ask may have one.
+/// §9.6: a pre-vote is not binding. It changes no term, vote or record, and a node can grant any number of
+/// them.
 #[test]
 fn thesis_s9_6_a_pre_vote_changes_nothing() {
     let mut node = Solo::with_log(&[1]);
