@@ -10,11 +10,11 @@ pub(crate) struct Durable {
     /// The last log index that is known to be durable.
     index: Index,
     /// The batches being written: each one's position, and the last log index as of that batch.
-    on_their_way: VecDeque<(u64, Index)>,
+    in_flight: VecDeque<(u64, Index)>,
     /// Whether a vote is among the records that have not yet been submitted to the host.
     vote_recorded: bool,
     /// The batch that contains the latest vote, until it is persisted.
-    vote_on_its_way: Option<u64>,
+    vote_in_flight: Option<u64>,
 }
 
 impl Durable {
@@ -29,7 +29,7 @@ impl Durable {
 
     /// Whether the term, the vote and the log up to `index` are durable.
     pub(crate) fn covers(&self, index: Index) -> bool {
-        index <= self.index && !self.vote_recorded && self.vote_on_its_way.is_none()
+        index <= self.index && !self.vote_recorded && self.vote_in_flight.is_none()
     }
 
     pub(crate) fn vote_recorded(&mut self) {
@@ -37,20 +37,20 @@ impl Durable {
     }
 
     /// Records that a batch was submitted to the host while the log ended at `last`.
-    pub(crate) fn handed_out(&mut self, position: u64, last: Index) {
-        self.on_their_way.push_back((position, last));
+    pub(crate) fn submitted(&mut self, position: u64, last: Index) {
+        self.in_flight.push_back((position, last));
         if std::mem::take(&mut self.vote_recorded) {
-            self.vote_on_its_way = Some(position);
+            self.vote_in_flight = Some(position);
         }
     }
 
     /// Records that all batches up to `position` are durable.
     pub(crate) fn persisted(&mut self, position: u64) {
-        while let Some((_, last)) = self.on_their_way.pop_front_if(|(batch, _)| *batch <= position) {
+        while let Some((_, last)) = self.in_flight.pop_front_if(|(batch, _)| *batch <= position) {
             self.index = self.index.max(last);
         }
-        if self.vote_on_its_way.is_some_and(|batch| batch <= position) {
-            self.vote_on_its_way = None;
+        if self.vote_in_flight.is_some_and(|batch| batch <= position) {
+            self.vote_in_flight = None;
         }
     }
 
@@ -58,13 +58,13 @@ impl Durable {
     pub(crate) fn truncated(&mut self, from: Index) {
         let last = from.previous();
         self.index = self.index.min(last);
-        for (_, batch_last) in &mut self.on_their_way {
+        for (_, batch_last) in &mut self.in_flight {
             *batch_last = last.min(*batch_last);
         }
     }
 
     /// For a mutant: treats the log as durable before the host has synced it.
-    pub(crate) fn pretend(&mut self, last: Index) {
+    pub(crate) fn assume_durable(&mut self, last: Index) {
         self.index = last;
     }
 }
@@ -74,23 +74,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_vouches_for_nothing_that_was_cut_while_it_was_written() {
+    fn entries_truncated_during_a_write_do_not_become_durable() {
         let mut durable = Durable::default();
-        durable.handed_out(1, Index(10));
+        durable.submitted(1, Index(10));
         durable.truncated(Index(6));
-        durable.handed_out(2, Index(8));
+        durable.submitted(2, Index(8));
         durable.persisted(1);
-        assert_eq!(durable.index(), Index(5), "entries 6 to 8 are other ones now");
+        assert_eq!(durable.index(), Index(5), "entries 6 to 8 were replaced");
         durable.persisted(2);
         assert_eq!(durable.index(), Index(8));
     }
 
     #[test]
-    fn a_vote_holds_back_every_promise_until_it_is_on_disk() {
+    fn responses_wait_until_the_vote_is_durable() {
         let mut durable = Durable::default();
         durable.vote_recorded();
         assert!(!durable.covers(Index(0)));
-        durable.handed_out(1, Index(0));
+        durable.submitted(1, Index(0));
         assert!(!durable.covers(Index(0)));
         durable.persisted(1);
         assert!(durable.covers(Index(0)));

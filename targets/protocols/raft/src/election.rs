@@ -11,7 +11,7 @@ use crate::{Mutant, Raft};
 
 impl Raft {
     /// Starts a pre-vote after the election timeout elapsed without a message from a leader.
-    pub(crate) fn election_timeout_passed(&mut self) {
+    pub(crate) fn on_election_timeout(&mut self) {
         self.reset_election_timer();
         // Thesis §4.2.2: until the configuration that removes a node is committed, that node may be the only
         // one whose log can win. It still campaigns, but its own vote does not count.
@@ -42,7 +42,7 @@ impl Raft {
     pub(crate) fn campaign(&mut self, transfer: bool) {
         self.term = Term(self.term.0 + 1);
         self.voted_for = Some(self.id);
-        self.answered_round = 0;
+        self.acked_round = 0;
         self.record_vote();
         self.reset_election_timer();
         self.drop_reads_of_former_leader();
@@ -55,7 +55,7 @@ impl Raft {
     }
 
     pub(crate) fn on_pre_vote(&mut self, from: NodeId, term: Term, last: LogPosition) {
-        let granted = term > self.term && self.is_up_to_date(last) && !self.hears_a_leader();
+        let granted = term > self.term && self.is_up_to_date(last) && !self.has_live_leader();
         let term = if granted { term } else { self.term };
         self.send(from, Message::PreVoteReply { term, granted });
     }
@@ -64,13 +64,13 @@ impl Raft {
         if term == self.term && self.is(Mutant::PreVoteCounted) {
             self.on_request_vote_reply(from, granted);
         }
-        let asked = Term(self.term.0 + 1);
+        let next_term = Term(self.term.0 + 1);
         if let RoleState::Candidate(Candidacy {
             pre: true,
             granted_by,
         }) = &mut self.role
             && granted
-            && term == asked
+            && term == next_term
         {
             granted_by.insert(from);
             if self.has_won() {
@@ -81,10 +81,10 @@ impl Raft {
 
     /// Handles a `RequestVote` in the current term.
     pub(crate) fn on_request_vote(&mut self, from: NodeId, last: LogPosition) {
-        let free = self.voted_for.is_none_or(|candidate| candidate == from);
-        let granted = free && self.is_up_to_date(last);
-        branches::report("raft/vote-already-given", !free);
-        branches::report("raft/vote-refused-for-log", free && !granted);
+        let can_vote = self.voted_for.is_none_or(|candidate| candidate == from);
+        let granted = can_vote && self.is_up_to_date(last);
+        branches::report("raft/vote-already-given", !can_vote);
+        branches::report("raft/vote-refused-for-log", can_vote && !granted);
         let reply = Message::RequestVoteReply {
             term: self.term,
             granted,
@@ -127,7 +127,7 @@ impl Raft {
     /// Whether this node is the leader or has recently heard from one. If so, it ignores vote requests. This
     /// keeps removed or partitioned nodes from disrupting the cluster (thesis §4.2.3), and leases depend on
     /// it (thesis §6.4.1).
-    pub(crate) fn hears_a_leader(&self) -> bool {
+    pub(crate) fn has_live_leader(&self) -> bool {
         let recent = |at| self.now.micros_since(at) < self.options.election_timeout_us;
         self.role.leader_state().is_some() || self.heard_from_leader_at.is_some_and(recent)
     }
@@ -153,14 +153,14 @@ impl Raft {
         self.is_quorum(|id| candidacy.granted_by.contains(&id))
     }
 
-    fn for_other_voters(&mut self, mut tell: impl FnMut(&mut Self, NodeId)) {
+    fn for_other_voters(&mut self, mut send: impl FnMut(&mut Self, NodeId)) {
         let membership = self.memberships.current();
         let voters: Vec<_> = membership
             .all()
             .filter(|id| membership.is_voter(*id) && *id != self.id)
             .collect();
         for id in voters {
-            tell(self, id);
+            send(self, id);
         }
     }
 }

@@ -31,14 +31,14 @@ impl Raft {
     ) {
         self.follow(from);
         // A message that only updates the commit index needs no response.
-        let wants_answer = !entries.is_empty() || round > self.answered_round;
-        self.answered_round = self.answered_round.max(round);
+        let needs_response = !entries.is_empty() || round > self.acked_round;
+        self.acked_round = self.acked_round.max(round);
         let verified = Index(prev.index.0 + entries.len() as u64);
         // Entries up to the base are committed, so the leader has them too (§5.4, Leader Completeness).
         let base = self.log.base().index;
         let agrees = prev.index < base || self.log.term_at(prev.index) == Some(prev.term);
         let outcome = if agrees {
-            self.take_entries(entries.into_iter().skip_while(|entry| entry.index <= base));
+            self.append_new_entries(entries.into_iter().skip_while(|entry| entry.index <= base));
             self.commit_index = self.commit_index.max(leader_commit.min(verified));
             self.apply_committed();
             AppendOutcome::Matched {
@@ -47,14 +47,14 @@ impl Raft {
         } else {
             self.conflict_at(prev.index)
         };
-        let vouched = match outcome {
+        let durable_index = match outcome {
             AppendOutcome::Matched { match_index } => match_index,
             AppendOutcome::Conflict { .. } => Index(0),
         };
-        if wants_answer || !agrees {
-            self.answer_leader(
+        if needs_response || !agrees {
+            self.respond_to_leader(
                 from,
-                vouched,
+                durable_index,
                 Message::AppendEntriesReply {
                     term: self.term,
                     round,
@@ -64,17 +64,17 @@ impl Raft {
         }
     }
 
-    /// Sends a response once this node's term and its log up to `vouched` are durable.
-    pub(crate) fn answer_leader(&mut self, leader: NodeId, vouched: Index, answer: Message) {
-        if self.durable.covers(vouched) {
-            self.send(leader, answer);
+    /// Sends a response once this node's term and its log up to `durable_index` are durable.
+    pub(crate) fn respond_to_leader(&mut self, leader: NodeId, durable_index: Index, response: Message) {
+        if self.durable.covers(durable_index) {
+            self.send(leader, response);
         } else {
-            self.send_after(leader, answer);
+            self.send_after(leader, response);
         }
     }
 
     /// Appends new entries. A conflict deletes the existing entry and all that follow it (figure 2).
-    fn take_entries(&mut self, entries: impl Iterator<Item = Entry>) {
+    fn append_new_entries(&mut self, entries: impl Iterator<Item = Entry>) {
         for entry in entries {
             if entry.index <= self.log.last_index() {
                 let same = self.log.term_at(entry.index) == Some(entry.term);
@@ -113,11 +113,11 @@ impl Raft {
             term: None,
             first_index: Index(1),
         };
-        let answer = Message::AppendEntriesReply {
+        let response = Message::AppendEntriesReply {
             term: self.term,
             round: 0,
             outcome,
         };
-        self.answer_leader(from, Index(0), answer);
+        self.respond_to_leader(from, Index(0), response);
     }
 }

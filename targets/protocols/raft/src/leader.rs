@@ -20,7 +20,7 @@ pub(crate) struct LeaderState {
     /// The latest heartbeat round. Numbering restarts in each term.
     pub(crate) round: u64,
     /// Whether a read is waiting for a new round.
-    pub(crate) round_wanted: bool,
+    pub(crate) round_requested: bool,
     /// The start time of each round, in order. The first is the latest round that a quorum has acknowledged.
     pub(crate) rounds: VecDeque<(u64, Time)>,
     pub(crate) next_heartbeat: Time,
@@ -44,11 +44,11 @@ pub(crate) struct Progress {
     /// Whether the current round's heartbeat has yet to be sent.
     heartbeat_due: bool,
     /// The last commit index sent to the follower.
-    told_commit: Index,
+    sent_commit: Index,
     pub(crate) acked_round: u64,
     pub(crate) acked_at: Time,
     /// Whether the follower has accepted a snapshot chunk and has not yet reached the commit index.
-    pub(crate) catches_up: bool,
+    pub(crate) is_catching_up: bool,
 }
 
 /// How the leader replicates to a follower.
@@ -57,7 +57,7 @@ enum Mode {
     /// The match index is unknown, so only one message is in flight.
     Probe { sent: bool },
     /// The logs match, so entries are pipelined. Holds the last index of each non-empty message in flight.
-    Replicate { on_their_way: VecDeque<Index> },
+    Replicate { in_flight: VecDeque<Index> },
     /// The follower needs a snapshot, which is sent one chunk at a time.
     Snapshot {
         last: LogPosition,
@@ -71,7 +71,7 @@ impl LeaderState {
         let mut state = Self {
             progress: BTreeMap::new(),
             round: 0,
-            round_wanted: false,
+            round_requested: false,
             rounds: VecDeque::new(),
             next_heartbeat: raft.now,
             reads: VecDeque::new(),
@@ -99,10 +99,10 @@ impl LeaderState {
                 match_index: Index(0),
                 mode: Mode::Probe { sent: false },
                 heartbeat_due: true,
-                told_commit: Index(0),
+                sent_commit: Index(0),
                 acked_round: 0,
                 acked_at: now,
-                catches_up: false,
+                is_catching_up: false,
             });
         }
     }
@@ -119,14 +119,14 @@ impl Progress {
         self.match_index = self.match_index.max(match_index);
         match &mut self.mode {
             Mode::Snapshot { last, .. } if self.match_index < last.index => {}
-            Mode::Replicate { on_their_way } => {
-                while on_their_way.pop_front_if(|sent| *sent <= match_index).is_some() {}
+            Mode::Replicate { in_flight } => {
+                while in_flight.pop_front_if(|sent| *sent <= match_index).is_some() {}
                 self.next_index = self.next_index.max(self.match_index.next());
             }
             Mode::Probe { .. } | Mode::Snapshot { .. } => {
                 self.next_index = self.match_index.next();
                 self.mode = Mode::Replicate {
-                    on_their_way: VecDeque::new(),
+                    in_flight: VecDeque::new(),
                 };
             }
         }
@@ -168,14 +168,14 @@ impl Raft {
             return;
         };
         leader.round += 1;
-        leader.round_wanted = false;
+        leader.round_requested = false;
         leader.rounds.push_back((leader.round, now));
         leader.next_heartbeat = now.plus_micros(interval);
         for progress in leader.progress.values_mut() {
             progress.heartbeat_due = true;
         }
         // A leader that is the only voter acknowledges its own round.
-        self.round_answered();
+        self.on_round_acked();
     }
 
     /// Handles the leader's timers.
@@ -184,11 +184,9 @@ impl Raft {
         let Some(leader) = self.role.leader_state_mut() else {
             return;
         };
-        if leader
-            .transfer
-            .as_ref()
-            .is_some_and(|transfer| self.now >= transfer.deadline && (transfer.asked || !waits_forever))
-        {
+        if leader.transfer.as_ref().is_some_and(|transfer| {
+            self.now >= transfer.deadline && (transfer.timeout_now_sent || !waits_forever)
+        }) {
             leader.transfer = None;
         }
         if self.now >= leader.next_heartbeat {
@@ -204,14 +202,14 @@ impl Raft {
         let Some(leader) = self.role.leader_state() else {
             return;
         };
-        let heard = |id| {
+        let acked_at = |id| {
             leader
                 .progress
                 .get(&id)
                 .map_or(self.now, |progress| progress.acked_at)
         };
-        let answered = |id| self.now.micros_since(heard(id)) < self.options.leader_quorum_timeout_us;
-        if !self.is_quorum(answered) {
+        let acked = |id| self.now.micros_since(acked_at(id)) < self.options.leader_quorum_timeout_us;
+        if !self.is_quorum(acked) {
             branches::report("raft/leader-lost-quorum", true);
             if self.has(BenchmarkMutant::PendingWritesRejected) {
                 self.reject_pending_writes();
@@ -223,7 +221,9 @@ impl Raft {
     /// For a mutant: reports that the uncommitted writes of this node's clients had no effect.
     fn reject_pending_writes(&mut self) {
         let pending = self.log.iter().filter_map(|entry| match entry.payload {
-            Payload::Command { id, .. } if entry.index > self.commit_index && self.is_mine(id) => Some(id),
+            Payload::Command { id, .. } if entry.index > self.commit_index && self.is_local_request(id) => {
+                Some(id)
+            }
             _ => None,
         });
         for id in pending.collect::<Vec<_>>() {
@@ -232,11 +232,11 @@ impl Raft {
     }
 
     /// Sends each follower the entries that it lacks, up to its in-flight limit.
-    pub(crate) fn feed_followers(&mut self) {
+    pub(crate) fn replicate_to_followers(&mut self) {
         let Some(leader) = self.role.leader_state() else {
             return;
         };
-        if leader.round_wanted {
+        if leader.round_requested {
             self.start_round();
         }
         let Some(leader) = self.role.leader_state() else {
@@ -308,7 +308,7 @@ impl Raft {
             term: log.term_at(prev_index).unwrap_or_default(),
             index: prev_index,
         };
-        let (most, bytes) = (self.options.append_entries_max, self.options.append_bytes_max);
+        let (max_entries, bytes) = (self.options.append_entries_max, self.options.append_bytes_max);
         match &mut progress.mode {
             Mode::Snapshot { last, offset, sent } => {
                 let snapshot = self.log.snapshot()?;
@@ -340,8 +340,8 @@ impl Raft {
                     return None;
                 }
                 *sent = true;
-                progress.told_commit = commit_index;
-                let entries = self.log.slice(progress.next_index, most, bytes);
+                progress.sent_commit = commit_index;
+                let entries = self.log.slice(progress.next_index, max_entries, bytes);
                 Some(Message::AppendEntries {
                     term,
                     prev: prev(&self.log),
@@ -350,22 +350,22 @@ impl Raft {
                     round,
                 })
             }
-            Mode::Replicate { on_their_way } => {
-                let window_open = on_their_way.len() < self.options.append_window;
+            Mode::Replicate { in_flight } => {
+                let window_open = in_flight.len() < self.options.append_window;
                 let entries = match progress.next_index <= self.log.last_index() && window_open {
-                    true => self.log.slice(progress.next_index, most, bytes),
+                    true => self.log.slice(progress.next_index, max_entries, bytes),
                     false => Vec::new(),
                 };
-                let news = progress.told_commit < commit_index;
-                if entries.is_empty() && !due && !news {
+                let has_new_commit = progress.sent_commit < commit_index;
+                if entries.is_empty() && !due && !has_new_commit {
                     return None;
                 }
                 let message_prev = prev(&self.log);
                 if let Some(last) = entries.last() {
                     progress.next_index = last.index.next();
-                    on_their_way.push_back(last.index);
+                    in_flight.push_back(last.index);
                 }
-                progress.told_commit = commit_index;
+                progress.sent_commit = commit_index;
                 Some(Message::AppendEntries {
                     term,
                     prev: message_prev,
@@ -379,7 +379,7 @@ impl Raft {
 
     pub(crate) fn on_append_entries_reply(&mut self, from: NodeId, round: u64, outcome: AppendOutcome) {
         let (now, last_index, commit_index) = (self.now, self.log.last_index(), self.commit_index);
-        let goes_back = !self.is(Mutant::ConflictNotProbed);
+        let backtracks = !self.is(Mutant::ConflictNotProbed);
         let ignores_round = self.is(Mutant::ReadIndexOfOldRound);
         let Some(leader) = self.role.leader_state_mut() else {
             return;
@@ -394,22 +394,22 @@ impl Raft {
             AppendOutcome::Matched { match_index } => {
                 branches::report("raft/response-overtaken", match_index < progress.match_index);
                 progress.matched(match_index.min(last_index));
-                progress.catches_up &= progress.match_index < commit_index;
+                progress.is_catching_up &= progress.match_index < commit_index;
             }
             AppendOutcome::Conflict {
                 prev_index,
                 term,
                 first_index,
             } => {
-                if goes_back && progress.is_current_conflict(prev_index) {
+                if backtracks && progress.is_current_conflict(prev_index) {
                     let next = next_after_conflict(&self.log, prev_index, term, first_index);
                     progress.probe(next.max(progress.match_index.next()));
                 }
             }
         }
-        self.commit_what_a_quorum_has();
+        self.advance_commit_index();
         self.advance_transfer();
-        self.round_answered();
+        self.on_round_acked();
     }
 
     pub(crate) fn on_install_snapshot_reply(
@@ -433,14 +433,14 @@ impl Raft {
             && *offset != received
         {
             (*offset, *sent) = (received, false);
-            progress.catches_up = true;
+            progress.is_catching_up = true;
         }
-        self.round_answered();
+        self.on_round_acked();
     }
 
     /// Commits the latest entry of this term that a quorum has stored, and with it all earlier entries
     /// (§5.4.2).
-    pub(crate) fn commit_what_a_quorum_has(&mut self) {
+    pub(crate) fn advance_commit_index(&mut self) {
         let Some(leader) = self.role.leader_state() else {
             return;
         };
@@ -453,7 +453,7 @@ impl Raft {
         // Here the leader must have persisted it, so that it applies the entry before any other node can
         // expose it.
         let index = quorum
-            .highest_reached_by(self.enough_voters(), logged)
+            .highest_reached_by(self.quorum_size(), logged)
             .min(self.durable.index());
         let own_term = self.log.term_at(index) == Some(self.term) || self.is(Mutant::CommitOlderTerm);
         branches::report(

@@ -57,7 +57,7 @@ impl Log {
     pub(crate) fn slice(&self, from: Index, max_entries: usize, max_bytes: usize) -> Vec<Entry> {
         debug_assert!(
             from > self.base.index,
-            "the caller sends a snapshot for what is gone"
+            "compacted entries must be sent as a snapshot"
         );
         let start = usize::try_from(from.0 - self.base.index.0 - 1)
             .unwrap_or(usize::MAX)
@@ -85,7 +85,7 @@ impl Log {
     pub(crate) fn truncate(&mut self, from: Index) {
         assert!(
             from > self.base.index,
-            "what a snapshot holds is committed and never truncated"
+            "entries in a snapshot are committed and must not be truncated"
         );
         self.entries
             .truncate(usize::try_from(from.0 - self.base.index.0 - 1).unwrap_or(usize::MAX));
@@ -98,7 +98,7 @@ impl Log {
         if base > self.base.index {
             let term = self
                 .term_at(base)
-                .expect("a snapshot covers entries that are held");
+                .expect("a snapshot covers only retained entries");
             self.entries
                 .drain(..usize::try_from(base.0 - self.base.index.0).unwrap_or(usize::MAX));
             self.base = LogPosition { term, index: base };
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn terms_are_found_by_their_ends() {
+    fn finds_the_first_and_last_index_of_a_term() {
         let log = log(&[1, 1, 2, 2, 4]);
         assert_eq!(log.last_index_of_term(Term(1)), Some(Index(2)));
         assert_eq!(log.last_index_of_term(Term(3)), None);

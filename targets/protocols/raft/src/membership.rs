@@ -97,7 +97,7 @@ impl MembershipHistory {
         &known.unwrap_or(&self.known[0]).1
     }
 
-    pub(crate) fn note(&mut self, entry: &Entry) {
+    pub(crate) fn record_entry(&mut self, entry: &Entry) {
         if let Payload::Membership(membership) = &entry.payload {
             self.known.push((entry.index, membership.clone()));
         }
@@ -115,8 +115,8 @@ impl MembershipHistory {
 
     /// Whether `id` is a voter in the configuration in effect at `index`, or in a later one.
     pub(crate) fn is_voter_from(&self, index: Index, id: NodeId) -> bool {
-        let mut in_force = self.known[self.superseded_at(index)..].iter();
-        in_force.any(|(_, membership)| membership.is_voter(id))
+        let mut in_effect = self.known[self.superseded_at(index)..].iter();
+        in_effect.any(|(_, membership)| membership.is_voter(id))
     }
 
     /// The number of configurations that are superseded at `index`.
@@ -140,8 +140,8 @@ impl Raft {
         if target.voters.is_empty() {
             return false;
         }
-        let is_so = settled && leader.membership_target.is_none() && current == target;
-        if is_so || leader.membership_target.as_ref() == Some(&target) {
+        let is_current = settled && leader.membership_target.is_none() && current == target;
+        if is_current || leader.membership_target.as_ref() == Some(&target) {
             return true;
         }
         if !settled {
@@ -217,7 +217,7 @@ mod tests {
         let mut history = MembershipHistory::new(Index(0), Membership::of(ids(&[1])));
         for (index, voters) in [(3, vec![1, 2]), (7, vec![1, 2, 3])] {
             let payload = Payload::Membership(Membership::of(ids(&voters)));
-            history.note(&Entry {
+            history.record_entry(&Entry {
                 index: Index(index),
                 term: Term(1),
                 payload,

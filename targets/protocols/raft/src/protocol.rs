@@ -10,7 +10,7 @@ use crate::message::{Index, Message, Payload, Record};
 use crate::options::Options;
 use crate::reads::ReadMode;
 use crate::role::RoleState;
-use crate::snapshot::SnapshotPiece;
+use crate::snapshot::SnapshotChunk;
 
 impl Protocol for Raft {
     type Message = Message;
@@ -26,7 +26,7 @@ impl Protocol for Raft {
         self.now = self.now.max(now);
         match self.role {
             RoleState::Leader(_) => self.leader_tick(),
-            _ if self.now >= self.election_deadline => self.election_timeout_passed(),
+            _ if self.now >= self.election_deadline => self.on_election_timeout(),
             _ => {}
         }
         self.sweep_reads();
@@ -69,7 +69,7 @@ impl Protocol for Raft {
         }
         self.lead_if_elected();
         if self.role.leader_state().is_some() {
-            self.commit_what_a_quorum_has();
+            self.advance_commit_index();
         } else {
             self.apply_committed();
         }
@@ -104,7 +104,7 @@ impl Protocol for Raft {
     }
 
     fn ready(&mut self) -> Ready<Message, Record> {
-        self.feed_followers();
+        self.replicate_to_followers();
         self.take_ready()
     }
 
@@ -141,7 +141,7 @@ impl Raft {
             // This term only reports when the read was served.
             Message::ForwardReadReply { .. } => {}
             // Thesis §4.2.3: ignore the request, including its term.
-            Message::RequestVote { transfer: false, .. } if self.hears_a_leader() => return false,
+            Message::RequestVote { transfer: false, .. } if self.has_live_leader() => return false,
             _ => self.become_follower(term, None),
         }
         true
@@ -154,7 +154,7 @@ impl Raft {
             Message::PreVoteReply { term, granted } => self.on_pre_vote_reply(from, term, granted),
             // Also ignore it if another message already raised the term, because a new lease may depend on
             // this node not voting.
-            Message::RequestVote { transfer: false, .. } if current && self.hears_a_leader() => {}
+            Message::RequestVote { transfer: false, .. } if current && self.has_live_leader() => {}
             Message::RequestVote { last, .. } if current => self.on_request_vote(from, last),
             Message::RequestVote { .. } => {
                 let reply = Message::RequestVoteReply {
@@ -181,14 +181,14 @@ impl Raft {
                 round,
                 ..
             } if current => {
-                let piece = SnapshotPiece {
+                let chunk = SnapshotChunk {
                     last,
                     membership,
                     offset,
                     bytes: piece,
                     done,
                 };
-                self.on_install_snapshot(from, piece, round);
+                self.on_install_snapshot(from, chunk, round);
             }
             Message::AppendEntries { .. } | Message::InstallSnapshot { .. } => {
                 self.reject_deposed_leader(from);

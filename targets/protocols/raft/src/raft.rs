@@ -41,7 +41,7 @@ pub struct Raft {
     /// unexpired lease may depend on a heartbeat that the previous incarnation acknowledged.
     pub(crate) heard_from_leader_at: Option<Time>,
     /// The latest heartbeat round that this follower acknowledged in this term.
-    pub(crate) answered_round: u64,
+    pub(crate) acked_round: u64,
 
     pub(crate) durable: Durable,
     pub(crate) incoming_snapshot: Option<IncomingSnapshot>,
@@ -77,7 +77,7 @@ impl Raft {
             role: RoleState::Follower { leader: None },
             election_deadline: now,
             heard_from_leader_at: (setup.options.mutant != Some(Mutant::VoteNotPersisted)).then_some(now),
-            answered_round: 0,
+            acked_round: 0,
             durable: Durable::default(),
             incoming_snapshot: None,
             snapshot_requested: false,
@@ -111,7 +111,7 @@ impl Raft {
                     self.log.truncate(entry.index);
                     self.memberships.truncate(entry.index);
                 }
-                self.memberships.note(&entry);
+                self.memberships.record_entry(&entry);
                 self.log.append(entry);
             }
             Record::Snapshot(snapshot) => self.restore_snapshot(snapshot),
@@ -127,11 +127,11 @@ impl Raft {
         self.memberships
             .current()
             .quorum()
-            .is_reached_by(self.enough_voters(), agrees)
+            .is_reached_by(self.quorum_size(), agrees)
     }
 
     /// The quorum size as a function of the number of voters.
-    pub(crate) fn enough_voters(&self) -> fn(usize) -> usize {
+    pub(crate) fn quorum_size(&self) -> fn(usize) -> usize {
         if self.is(Mutant::MajorityAsHalf) {
             |voters| (voters / 2).max(1)
         } else {
@@ -141,8 +141,8 @@ impl Raft {
 
     /// Restarts the election timer with a randomized timeout (§5.2).
     pub(crate) fn reset_election_timer(&mut self) {
-        let least = self.options.election_timeout_us;
-        self.election_deadline = self.now.plus_micros(least + self.rng.next_u64() % least);
+        let min_us = self.options.election_timeout_us;
+        self.election_deadline = self.now.plus_micros(min_us + self.rng.next_u64() % min_us);
     }
 
     /// Queues a message that can be sent immediately.
@@ -161,12 +161,12 @@ impl Raft {
 
     /// Rejects a request from a local client.
     pub(crate) fn refuse(&mut self, id: RequestId, refusal: Refusal) {
-        debug_assert!(self.is_mine(id));
+        debug_assert!(self.is_local_request(id));
         self.effect(Effect::Refuse { id, refusal });
     }
 
     /// Whether this incarnation of this node received the request from its client.
-    pub(crate) fn is_mine(&self, id: RequestId) -> bool {
+    pub(crate) fn is_local_request(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }
 
@@ -184,12 +184,12 @@ impl Raft {
 
     /// Appends an entry to the log and queues it for persistence.
     pub(crate) fn append(&mut self, entry: Entry) {
-        self.memberships.note(&entry);
+        self.memberships.record_entry(&entry);
         self.out.records.push(Record::Entry(entry.clone()));
         self.out.sync = true;
         self.log.append(entry);
         if self.is(Mutant::AckBeforeSync) {
-            self.durable.pretend(self.log.last_index());
+            self.durable.assume_durable(self.log.last_index());
         }
     }
 
@@ -252,14 +252,16 @@ impl Raft {
             match payload {
                 Payload::Noop | Payload::Membership(_) => {}
                 Payload::Command { id, command } => {
-                    let origin = self.is_mine(id).then_some(id);
+                    let origin = self.is_local_request(id).then_some(id);
                     self.effect(Effect::Apply {
                         version,
                         origin,
                         command,
                     });
                 }
-                Payload::Read { id, query } if self.is_mine(id) => self.effect(Effect::Read { id, query }),
+                Payload::Read { id, query } if self.is_local_request(id) => {
+                    self.effect(Effect::Read { id, query })
+                }
                 Payload::Read { .. } => {}
             }
             self.serve_applied_reads();
@@ -286,7 +288,7 @@ impl Raft {
     pub(crate) fn take_ready(&mut self) -> Ready<Message, Record> {
         if !self.out.records.is_empty() {
             self.out.position += 1;
-            self.durable.handed_out(self.out.position, self.log.last_index());
+            self.durable.submitted(self.out.position, self.log.last_index());
         }
         let position = self.out.position;
         std::mem::replace(&mut self.out, Ready::empty(position))

@@ -46,7 +46,7 @@ splitbrain_consensus::read_modes! { ReadMode:
 #[derive(Debug)]
 pub(crate) struct LeaderRead {
     id: RequestId,
-    then: ThenDo,
+    action: ReadAction,
     /// The read index. It is unknown until an entry of this term is committed.
     index: Option<Index>,
     /// The heartbeat round that a quorum must acknowledge first. It starts after the read arrives.
@@ -55,20 +55,20 @@ pub(crate) struct LeaderRead {
 
 /// What to do once a read index is confirmed.
 #[derive(Debug)]
-enum ThenDo {
+enum ReadAction {
     /// Serve the query locally.
     Serve(Vec<u8>),
     /// Send the read index to the follower that serves the read.
-    Tell(NodeId),
+    ReplyTo(NodeId),
 }
 
 /// A local client's read that awaits the leader's response.
 #[derive(Debug)]
-struct AskedLeader {
+struct ForwardedRead {
     id: RequestId,
     /// The query, if this node is to serve it.
     query: Option<Vec<u8>>,
-    asked_at: Time,
+    sent_at: Time,
 }
 
 /// The pending reads of a node in any role.
@@ -80,7 +80,7 @@ pub(crate) struct ReaderState {
     /// Reads with their arrival times, keyed by the index that must be applied first.
     waiting: BTreeMap<Index, Vec<(Time, RequestId, Vec<u8>)>>,
     /// Keyed by the request's sequence number.
-    asked: BTreeMap<u64, AskedLeader>,
+    forwarded: BTreeMap<u64, ForwardedRead>,
     next_sweep: Time,
 }
 
@@ -90,21 +90,21 @@ impl Raft {
         match (mode, leads) {
             (ReadMode::Log, _) => self.submit(id, Payload::Read { id, query }),
             (ReadMode::FollowerLocal, _) => {
-                if self.may_show_local_state() {
+                if self.can_serve_local_read() {
                     self.effect(Effect::Read { id, query });
                 } else {
                     self.refuse(id, Refusal::Unavailable);
                 }
             }
             (_, true) => self.read_as_leader(id, mode, query),
-            (_, false) => self.ask_leader(id, mode, query),
+            (_, false) => self.forward_read(id, mode, query),
         }
     }
 
     /// Whether a local read is monotonic across restarts: everything that earlier incarnations applied has
     /// been reapplied, and everything applied would survive a crash. The latter always holds for entries, but
     /// a snapshot from the leader is installed before it is durable.
-    fn may_show_local_state(&self) -> bool {
+    fn can_serve_local_read(&self) -> bool {
         let caught_up =
             self.last_applied >= self.reader.local_floor || self.is(Mutant::LocalReadAfterRestart);
         caught_up && self.last_applied <= self.durable.index()
@@ -112,38 +112,38 @@ impl Raft {
 
     fn read_as_leader(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {
         match mode {
-            ReadMode::LeaderLocal if self.may_show_local_state() => self.effect(Effect::Read { id, query }),
-            ReadMode::LeaderLocal => self.give_up(id),
+            ReadMode::LeaderLocal if self.can_serve_local_read() => self.effect(Effect::Read { id, query }),
+            ReadMode::LeaderLocal => self.abort_read(id),
             ReadMode::Lease if self.holds_lease() && self.has_committed_in_own_term() => {
                 self.serve_at(self.commit_index, id, query);
             }
-            _ => self.await_round(id, ThenDo::Serve(query)),
+            _ => self.await_round(id, ReadAction::Serve(query)),
         }
     }
 
-    fn ask_leader(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {
+    fn forward_read(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {
         let Some(leader) = self.leader() else {
             self.refuse(id, Refusal::Unavailable);
             return;
         };
-        let (term, asked_at) = (self.term, self.now);
+        let (term, sent_at) = (self.term, self.now);
         if mode == ReadMode::FollowerReadIndex {
-            self.reader.asked.insert(
+            self.reader.forwarded.insert(
                 id.seq,
-                AskedLeader {
+                ForwardedRead {
                     id,
                     query: Some(query),
-                    asked_at,
+                    sent_at,
                 },
             );
             self.send(leader, Message::ReadIndex { term, id });
         } else {
-            self.reader.asked.insert(
+            self.reader.forwarded.insert(
                 id.seq,
-                AskedLeader {
+                ForwardedRead {
                     id,
                     query: None,
-                    asked_at,
+                    sent_at,
                 },
             );
             self.send(
@@ -159,17 +159,17 @@ impl Raft {
     }
 
     /// Queues a read until the next heartbeat round is acknowledged. The reads of one batch share a round.
-    fn await_round(&mut self, id: RequestId, then: ThenDo) {
-        let knows = self.has_committed_in_own_term() || self.is(Mutant::ReadIndexWithoutOwnTerm);
-        let index = knows.then_some(self.commit_index);
+    fn await_round(&mut self, id: RequestId, action: ReadAction) {
+        let knows_commit_index = self.has_committed_in_own_term() || self.is(Mutant::ReadIndexWithoutOwnTerm);
+        let index = knows_commit_index.then_some(self.commit_index);
         let Some(leader) = self.role.leader_state_mut() else {
             return;
         };
-        leader.round_wanted = true;
+        leader.round_requested = true;
         let round = leader.round + 1;
         leader.reads.push_back(LeaderRead {
             id,
-            then,
+            action,
             index,
             round,
         });
@@ -178,7 +178,7 @@ impl Raft {
     /// Assigns a read index to reads that arrived before the first commit of this term, and releases the
     /// reads whose round a quorum has acknowledged.
     pub(crate) fn admit_waiting_reads(&mut self) {
-        let (knows, commit_index) = (self.has_committed_in_own_term(), self.commit_index);
+        let (knows_commit_index, commit_index) = (self.has_committed_in_own_term(), self.commit_index);
         let confirmed = match self.is(Mutant::ReadIndexWithoutHeartbeat) {
             true => u64::MAX,
             false => self.quorum_round(),
@@ -191,7 +191,7 @@ impl Raft {
             return;
         }
         for read in leader.reads.iter_mut().filter(|read| read.index.is_none()) {
-            read.index = knows.then_some(commit_index);
+            read.index = knows_commit_index.then_some(commit_index);
         }
         while let Some(read) = leader
             .reads
@@ -199,10 +199,13 @@ impl Raft {
         {
             admitted.push(read);
         }
-        for LeaderRead { id, then, index, .. } in admitted {
-            match then {
-                ThenDo::Serve(query) => self.serve_at(index.unwrap_or(commit_index), id, query),
-                ThenDo::Tell(node) => {
+        for LeaderRead {
+            id, action, index, ..
+        } in admitted
+        {
+            match action {
+                ReadAction::Serve(query) => self.serve_at(index.unwrap_or(commit_index), id, query),
+                ReadAction::ReplyTo(node) => {
                     self.send(
                         node,
                         Message::ReadIndexReply {
@@ -221,7 +224,7 @@ impl Raft {
         let Some(leader) = self.role.leader_state() else {
             return 0;
         };
-        let answered = |id| {
+        let acked = |id| {
             leader
                 .progress
                 .get(&id)
@@ -232,18 +235,16 @@ impl Raft {
             let everyone = Membership::of(membership.all().collect());
             return everyone
                 .quorum()
-                .highest_reached_by(|_| majority(membership.voters.len()), answered);
+                .highest_reached_by(|_| majority(membership.voters.len()), acked);
         }
-        membership
-            .quorum()
-            .highest_reached_by(self.enough_voters(), answered)
+        membership.quorum().highest_reached_by(self.quorum_size(), acked)
     }
 
     /// Handles the acknowledgment of a heartbeat round.
-    pub(crate) fn round_answered(&mut self) {
-        let answered = self.quorum_round();
+    pub(crate) fn on_round_acked(&mut self) {
+        let acked = self.quorum_round();
         if let Some(leader) = self.role.leader_state_mut() {
-            while leader.rounds.get(1).is_some_and(|(round, _)| *round <= answered) {
+            while leader.rounds.get(1).is_some_and(|(round, _)| *round <= acked) {
                 leader.rounds.pop_front();
             }
         }
@@ -307,7 +308,7 @@ impl Raft {
     /// Handles a follower's request for a read index.
     pub(crate) fn on_read_index(&mut self, from: NodeId, id: RequestId) {
         if self.role.leader_state().is_some() {
-            self.await_round(id, ThenDo::Tell(from));
+            self.await_round(id, ReadAction::ReplyTo(from));
         } else {
             self.send(
                 from,
@@ -321,8 +322,10 @@ impl Raft {
     }
 
     pub(crate) fn on_read_index_reply(&mut self, id: RequestId, index: Option<Index>) {
-        let Some(asked) = self.take_asked(id) else { return };
-        match (index, asked.query) {
+        let Some(forwarded) = self.take_forwarded(id) else {
+            return;
+        };
+        match (index, forwarded.query) {
             (Some(_), Some(query)) if self.is(Mutant::FollowerReadWithoutWait) => {
                 self.effect(Effect::Read { id, query });
             }
@@ -338,7 +341,7 @@ impl Raft {
         id: RequestId,
         result: Option<Vec<u8>>,
     ) {
-        if self.take_asked(id).is_none() {
+        if self.take_forwarded(id).is_none() {
             return;
         }
         match result {
@@ -354,9 +357,9 @@ impl Raft {
 
     /// Removes a forwarded read. Returns `None` if it has completed, was aborted, or belongs to an earlier
     /// incarnation.
-    fn take_asked(&mut self, id: RequestId) -> Option<AskedLeader> {
-        if self.is_mine(id) {
-            self.reader.asked.remove(&id.seq)
+    fn take_forwarded(&mut self, id: RequestId) -> Option<ForwardedRead> {
+        if self.is_local_request(id) {
+            self.reader.forwarded.remove(&id.seq)
         } else {
             None
         }
@@ -366,49 +369,49 @@ impl Raft {
     /// this node as leader must go to its successor. A read has no side effects, so rejecting it is always
     /// safe.
     pub(crate) fn drop_reads_of_former_leader(&mut self) {
-        for asked in std::mem::take(&mut self.reader.asked).into_values() {
-            self.refuse(asked.id, Refusal::Unavailable);
+        for forwarded in std::mem::take(&mut self.reader.forwarded).into_values() {
+            self.refuse(forwarded.id, Refusal::Unavailable);
         }
         let Some(leader) = self.role.leader_state_mut() else {
             return;
         };
         for read in std::mem::take(&mut leader.reads) {
-            self.give_up(read.id);
+            self.abort_read(read.id);
         }
     }
 
     /// Aborts reads that have timed out.
     pub(crate) fn sweep_reads(&mut self) {
-        let patience = 2 * self.options.election_timeout_us;
+        let timeout_us = 2 * self.options.election_timeout_us;
         if self.now < self.reader.next_sweep {
             return;
         }
-        self.reader.next_sweep = self.now.plus_micros(patience);
+        self.reader.next_sweep = self.now.plus_micros(timeout_us);
         let now = self.now;
-        let late = |since: Time| now.micros_since(since) >= patience;
-        let mut given_up = Vec::new();
-        self.reader.asked.retain(|_, asked| {
-            if late(asked.asked_at) {
-                given_up.push(asked.id);
+        let is_expired = |since: Time| now.micros_since(since) >= timeout_us;
+        let mut expired = Vec::new();
+        self.reader.forwarded.retain(|_, forwarded| {
+            if is_expired(forwarded.sent_at) {
+                expired.push(forwarded.id);
             }
-            !late(asked.asked_at)
+            !is_expired(forwarded.sent_at)
         });
         for reads in self.reader.waiting.values_mut() {
-            given_up.extend(
+            expired.extend(
                 reads
-                    .extract_if(.., |(since, ..)| late(*since))
+                    .extract_if(.., |(since, ..)| is_expired(*since))
                     .map(|(_, id, _)| id),
             );
         }
         self.reader.waiting.retain(|_, reads| !reads.is_empty());
-        for id in given_up {
-            self.give_up(id);
+        for id in expired {
+            self.abort_read(id);
         }
     }
 
     /// Rejects a read. A forwarded read is rejected through the node that forwarded it.
-    fn give_up(&mut self, id: RequestId) {
-        if self.is_mine(id) {
+    fn abort_read(&mut self, id: RequestId) {
+        if self.is_local_request(id) {
             self.refuse(id, Refusal::Unavailable);
         } else {
             self.send(

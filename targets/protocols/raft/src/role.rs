@@ -68,11 +68,11 @@ impl Raft {
 
     /// Becomes a follower in `term`, which is the current term or a later one (§5.1).
     pub(crate) fn become_follower(&mut self, term: Term, leader: Option<NodeId>) {
-        assert!(term >= self.term, "a term never goes back");
+        assert!(term >= self.term, "the term must not decrease");
         if term > self.term {
             self.term = term;
             self.voted_for = None;
-            self.answered_round = 0;
+            self.acked_round = 0;
             self.record_vote();
         }
         if self.has(BenchmarkMutant::TransferOutlivesTerm) {
@@ -80,13 +80,13 @@ impl Raft {
                 .role
                 .leader_state()
                 .and_then(|leader| leader.transfer.as_ref());
-            self.transfer_stuck |= transfer.is_some_and(|transfer| !transfer.asked);
+            self.transfer_stuck |= transfer.is_some_and(|transfer| !transfer.timeout_now_sent);
         }
-        let led = self.role.leader_state().is_some();
-        if led || self.leader() != leader {
+        let was_leader = self.role.leader_state().is_some();
+        if was_leader || self.leader() != leader {
             self.drop_reads_of_former_leader();
         }
-        if led || matches!(self.role, RoleState::Candidate(_)) {
+        if was_leader || matches!(self.role, RoleState::Candidate(_)) {
             self.reset_election_timer();
         }
         self.incoming_snapshot = None;
@@ -109,7 +109,7 @@ impl Raft {
     pub(crate) fn become_leader(&mut self) {
         assert!(
             matches!(self.role, RoleState::Candidate(Candidacy { pre: false, .. })),
-            "only a candidate wins"
+            "only a candidate can become leader"
         );
         self.drop_reads_of_former_leader();
         self.role = RoleState::Leader(Box::new(LeaderState::new(self)));

@@ -12,7 +12,7 @@ const FORGOTTEN_ENTRIES: usize = 8;
 
 /// A leader defers a snapshot for a lagging follower only up to this multiple of the snapshot threshold,
 /// which bounds its log.
-const PUT_OFF_MAX: u64 = 100;
+const DEFERRAL_FACTOR_MAX: u64 = 100;
 
 /// A partially received snapshot.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Raft {
         }
         // A new snapshot would restart the follower's transfer, which would never finish if snapshots were
         // taken faster than they are sent.
-        if self.waits_for_follower() && since < threshold.saturating_mul(PUT_OFF_MAX) {
+        if self.has_follower_catching_up() && since < threshold.saturating_mul(DEFERRAL_FACTOR_MAX) {
             return;
         }
         self.snapshot_requested = true;
@@ -44,12 +44,12 @@ impl Raft {
     }
 
     /// Whether this node is the leader and a responsive follower is catching up from its snapshot.
-    fn waits_for_follower(&self) -> bool {
+    fn has_follower_catching_up(&self) -> bool {
         let followers = self.role.leader_state().into_iter();
         followers
             .flat_map(|leader| leader.progress.values())
             .any(|follower| {
-                follower.catches_up
+                follower.is_catching_up
                     && self.now.micros_since(follower.acked_at) < self.options.election_timeout_us
             })
     }
@@ -79,13 +79,13 @@ impl Raft {
     }
 
     /// Handles a chunk of the leader's snapshot, and installs the snapshot after the last chunk (figure 13).
-    pub(crate) fn on_install_snapshot(&mut self, from: NodeId, piece: SnapshotPiece, round: u64) {
+    pub(crate) fn on_install_snapshot(&mut self, from: NodeId, chunk: SnapshotChunk, round: u64) {
         self.follow(from);
-        self.answered_round = self.answered_round.max(round);
-        let last = piece.last;
+        self.acked_round = self.acked_round.max(round);
+        let last = chunk.last;
         branches::report("raft/snapshot-outdated", last.index <= self.commit_index);
         if last.index <= self.commit_index {
-            self.answer_matched(from, last.index, round);
+            self.respond_matched(from, last.index, round);
             return;
         }
         let restart = self
@@ -100,11 +100,11 @@ impl Raft {
         }
         let incoming = self.incoming_snapshot.as_mut().expect("just set");
         // The response to a duplicate or out-of-order chunk contains the expected offset.
-        let fits = incoming.data.len() as u64 == piece.offset;
+        let fits = incoming.data.len() as u64 == chunk.offset;
         if fits {
-            incoming.data.extend_from_slice(&piece.bytes);
+            incoming.data.extend_from_slice(&chunk.bytes);
         }
-        if !(fits && piece.done) {
+        if !(fits && chunk.done) {
             let received = incoming.data.len() as u64;
             let reply = Message::InstallSnapshotReply {
                 term: self.term,
@@ -112,7 +112,7 @@ impl Raft {
                 received,
                 round,
             };
-            self.answer_leader(from, Index(0), reply);
+            self.respond_to_leader(from, Index(0), reply);
             return;
         }
         branches::report("raft/snapshot-installed", true);
@@ -120,7 +120,7 @@ impl Raft {
         self.incoming_snapshot = None;
         let membership = match self.has(BenchmarkMutant::SnapshotKeepsOldMembers) {
             true => self.memberships.current().clone(),
-            false => piece.membership,
+            false => chunk.membership,
         };
         if self.has(BenchmarkMutant::PurgedWritesRetried) {
             self.retry_writes_up_to(last.index);
@@ -134,7 +134,7 @@ impl Raft {
         if self.has(BenchmarkMutant::LogResetBeforeSnapshot) {
             self.reset_log_without_snapshot(last);
         }
-        self.answer_matched(from, last.index, round);
+        self.respond_matched(from, last.index, round);
     }
 
     /// For a mutant: submits the unapplied writes of this node's clients again.
@@ -144,7 +144,7 @@ impl Raft {
             .iter()
             .filter(|entry| self.last_applied < entry.index && entry.index <= last);
         let writes = purged.filter_map(|entry| match entry.payload {
-            Payload::Command { id, .. } if self.is_mine(id) => Some((id, entry.payload.clone())),
+            Payload::Command { id, .. } if self.is_local_request(id) => Some((id, entry.payload.clone())),
             _ => None,
         });
         for (id, payload) in writes.collect::<Vec<_>>() {
@@ -166,7 +166,7 @@ impl Raft {
         self.log.install(snapshot);
         self.memberships = MembershipHistory::new(last.index, membership);
         for entry in self.log.iter() {
-            self.memberships.note(entry);
+            self.memberships.record_entry(entry);
         }
         if self.log.last_index() == last.index {
             // No part of this log is durable until the snapshot is, because the entries on disk may conflict
@@ -180,9 +180,9 @@ impl Raft {
         self.serve_applied_reads();
     }
 
-    fn answer_matched(&mut self, leader: NodeId, match_index: Index, round: u64) {
+    fn respond_matched(&mut self, leader: NodeId, match_index: Index, round: u64) {
         let outcome = AppendOutcome::Matched { match_index };
-        self.answer_leader(
+        self.respond_to_leader(
             leader,
             match_index,
             Message::AppendEntriesReply {
@@ -195,7 +195,7 @@ impl Raft {
 }
 
 /// The fields of `InstallSnapshot` other than the term and the heartbeat round.
-pub(crate) struct SnapshotPiece {
+pub(crate) struct SnapshotChunk {
     pub(crate) last: LogPosition,
     pub(crate) membership: Membership,
     pub(crate) offset: u64,

@@ -14,7 +14,7 @@ pub(crate) struct Transfer {
     to: NodeId,
     /// When the leader aborts the transfer and accepts requests again.
     pub(crate) deadline: Time,
-    pub(crate) asked: bool,
+    pub(crate) timeout_now_sent: bool,
 }
 
 impl Transfer {
@@ -23,7 +23,7 @@ impl Transfer {
         Self {
             to: raft.id,
             deadline: raft.now,
-            asked: false,
+            timeout_now_sent: false,
         }
     }
 }
@@ -42,7 +42,7 @@ impl Raft {
         leader.transfer = Some(Transfer {
             to,
             deadline,
-            asked: false,
+            timeout_now_sent: false,
         });
         self.advance_transfer();
         true
@@ -62,8 +62,8 @@ impl Raft {
             .progress
             .get(&transfer.to)
             .is_some_and(|progress| progress.match_index >= last);
-        if complete && !transfer.asked {
-            transfer.asked = true;
+        if complete && !transfer.timeout_now_sent {
+            transfer.timeout_now_sent = true;
             // `TimeoutNow` can be delayed indefinitely, and the election that it triggers ignores the lease.
             leader.lease_revoked = !keeps_lease;
             let to = transfer.to;

@@ -5,7 +5,7 @@ use splitbrain_consensus::{Members, NodeId, Protocol};
 use crate::cluster::{Cluster, RaftCluster, n};
 
 /// Three voters led by `n1`, a log that takes a new member some time to replicate, and a partitioned `n4`.
-fn without_the_newcomer() -> Cluster {
+fn with_partitioned_new_node() -> Cluster {
     let mut cluster = Cluster::with_mutant(3, None);
     cluster.add(n(4));
     cluster.elect(n(1));
@@ -26,8 +26,8 @@ fn ids(ids: &[u16]) -> Vec<NodeId> {
 
 /// While the new member is only a learner, the voters have not changed.
 #[test]
-fn a_newcomer_that_never_comes_holds_up_no_other_change() {
-    let mut cluster = without_the_newcomer();
+fn an_unreachable_new_member_does_not_block_other_changes() {
+    let mut cluster = with_partitioned_new_node();
     assert!(cluster.change_members(n(1), &ids(&[1, 2, 3, 4])));
     cluster.deliver_all();
     let waiting = members(&cluster);
@@ -45,8 +45,8 @@ fn a_newcomer_that_never_comes_holds_up_no_other_change() {
 }
 
 #[test]
-fn members_that_are_so_already_are_not_changed() {
-    let mut cluster = without_the_newcomer();
+fn a_change_to_the_current_membership_is_a_no_op() {
+    let mut cluster = with_partitioned_new_node();
     let before = members(&cluster);
     assert!(cluster.change_members(n(1), &ids(&[3, 2, 1])));
     cluster.deliver_all();
@@ -56,8 +56,8 @@ fn members_that_are_so_already_are_not_changed() {
 
 /// A removed node is not notified, but its election timeout clears its leader, so its clients fail fast.
 #[test]
-fn a_node_that_left_knows_no_leader_after_a_while() {
-    let mut cluster = without_the_newcomer();
+fn a_removed_node_forgets_its_leader_after_an_election_timeout() {
+    let mut cluster = with_partitioned_new_node();
     assert!(cluster.change_members(n(1), &ids(&[1, 2])));
     cluster.deliver_all();
     assert_eq!(cluster.status(n(3)).leader, Some(n(1)));

@@ -15,18 +15,18 @@ fn scenario(mutant: Mutant) -> Scenario {
         Mutant::TermNotPersisted => two_leaders_when_a_restarted_voter_has_waited,
         Mutant::VoteWithoutLogCheck => write_lost_to_a_leader_that_lacks_it,
         Mutant::CommitOlderTerm => committed_entry_overwritten_as_in_figure_8,
-        Mutant::ConflictNotTruncated => deposed_leader_applies_what_never_was,
+        Mutant::ConflictNotTruncated => deposed_leader_applies_an_uncommitted_entry,
         Mutant::MajorityAsHalf => two_halves_that_both_commit,
-        Mutant::AnswerBeforeCommit => write_answered_by_a_leader_alone,
+        Mutant::AnswerBeforeCommit => write_acknowledged_without_a_quorum,
         Mutant::ApplyBeforeCommit => follower_shows_an_uncommitted_write,
         Mutant::ReadIndexWithoutHeartbeat => stale_read_index_of_a_deposed_leader,
         Mutant::ReadIndexWithoutOwnTerm => stale_read_index_of_a_new_leader,
         Mutant::FollowerReadWithoutWait => stale_read_of_a_follower_that_is_behind,
         Mutant::SnapshotForgetsLast => write_lost_between_snapshot_and_log,
         Mutant::SnapshotNotRestored => follower_that_kept_its_old_state,
-        Mutant::LocalReadAfterRestart => node_that_went_backward,
+        Mutant::LocalReadAfterRestart => non_monotonic_local_read,
         Mutant::LeaseIgnoresDrift => stale_lease_read_on_drifting_clocks,
-        Mutant::AckBeforeSync => answered_write_lost_by_power_failure,
+        Mutant::AckBeforeSync => acknowledged_write_lost_by_power_failure,
         Mutant::ChangeWithoutJoint => old_and_new_voters_that_both_commit,
         Mutant::ConflictNotProbed => follower_that_never_catches_up,
         Mutant::PreVoteCounted => two_leaders_by_pre_votes,
@@ -36,7 +36,7 @@ fn scenario(mutant: Mutant) -> Scenario {
 }
 
 #[test]
-fn every_planted_bug_shows_where_the_clean_core_behaves() {
+fn every_mutant_causes_an_anomaly_that_the_unmodified_core_avoids() {
     splitbrain_stage::assert_mutants_show(MUTANTS, scenario);
 }
 
@@ -52,7 +52,7 @@ fn between(from: u16, to: u16) -> Which {
 }
 
 /// The time until the node's next deadline.
-fn patience_us(cluster: &Cluster, id: NodeId) -> u64 {
+fn time_to_deadline_us(cluster: &Cluster, id: NodeId) -> u64 {
     let deadline = cluster.core(id).expect("a running node").deadline();
     deadline.micros_since(cluster.now(id))
 }
@@ -162,7 +162,7 @@ fn committed_entry_overwritten_as_in_figure_8(mutant: Option<Mutant>) -> bool {
 
 /// A partitioned leader logs a write, and then learns that another leader has a different entry at that
 /// index.
-fn deposed_leader_applies_what_never_was(mutant: Option<Mutant>) -> bool {
+fn deposed_leader_applies_an_uncommitted_entry(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
     cluster.partition(&[n(1)]);
@@ -189,7 +189,7 @@ fn two_halves_that_both_commit(mutant: Option<Mutant>) -> bool {
     writes.iter().all(|write| cluster.answer(*write) == Some(&ok))
 }
 
-fn write_answered_by_a_leader_alone(mutant: Option<Mutant>) -> bool {
+fn write_acknowledged_without_a_quorum(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
     cluster.partition(&[n(1)]);
@@ -309,7 +309,7 @@ fn follower_that_kept_its_old_state(mutant: Option<Mutant>) -> bool {
 }
 
 /// A node exposes a write, restarts, and receives another read before any message.
-fn node_that_went_backward(mutant: Option<Mutant>) -> bool {
+fn non_monotonic_local_read(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
     cluster.write(n(1), "a=1");
@@ -335,13 +335,14 @@ fn stale_lease_read_on_drifting_clocks(mutant: Option<Mutant>) -> bool {
     for _ in 0..HEARTBEATS_MAX {
         cluster.time_out(n(1));
         cluster.deliver_all();
-        impatient = patience_us(&cluster, n(2)) < 210_000 && patience_us(&cluster, n(3)) > 210_000;
+        impatient =
+            time_to_deadline_us(&cluster, n(2)) < 210_000 && time_to_deadline_us(&cluster, n(3)) > 210_000;
         if impatient {
             break;
         }
     }
     assert!(impatient, "no election timeout was short");
-    let fast_us = patience_us(&cluster, n(2));
+    let fast_us = time_to_deadline_us(&cluster, n(2));
     cluster.partition(&[n(1)]);
     cluster.advance_us(fast_us, &[n(2), n(3)]);
     cluster.deliver_all();
@@ -355,7 +356,7 @@ fn stale_lease_read_on_drifting_clocks(mutant: Option<Mutant>) -> bool {
 }
 
 /// The power fails at a majority before the disks have synced.
-fn answered_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
+fn acknowledged_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
     cluster.partition(&[n(3)]);

@@ -17,11 +17,11 @@ use crate::cluster::{Cluster, RaftCluster, Replayed, n};
 const VOTERS: u16 = 3;
 const NODES: u16 = 4;
 /// How long the healed cluster may take to serve a client, in heartbeat intervals.
-const CALM_INTERVALS_MAX: u32 = 200;
+const RECOVERY_INTERVALS_MAX: u32 = 200;
 
 /// A randomly generated step.
 #[derive(Clone, Debug)]
-enum Happening {
+enum Action {
     /// A message arrives, not necessarily the oldest.
     Deliver(Index),
     /// A message arrives, and may arrive again.
@@ -43,28 +43,28 @@ fn node() -> impl Strategy<Value = NodeId> {
     (1..=NODES).prop_map(NodeId)
 }
 
-fn happening() -> impl Strategy<Value = Happening> {
+fn action() -> impl Strategy<Value = Action> {
     let index = any::<Index>;
     let mode = prop::sample::select(ReadMode::ALL.map(|(mode, _)| mode).to_vec());
     let members = prop::sample::subsequence((1..=NODES).map(NodeId).collect::<Vec<_>>(), 2..=4);
     prop_oneof![
-        100 => index().prop_map(Happening::Deliver),
-        10 => index().prop_map(Happening::DeliverCopy),
-        3 => index().prop_map(Happening::Lose),
-        3 => prop::collection::vec(index(), 1..6).prop_map(Happening::Echo),
-        14 => (node(), 1_u64..250).prop_map(|(id, ms)| Happening::Time(id, ms)),
-        40 => node().prop_map(Happening::Sync),
-        1 => (node(), 0_usize..8).prop_map(|(id, torn)| Happening::Crash(id, torn)),
-        6 => node().prop_map(Happening::Start),
-        14 => node().prop_map(Happening::Write),
-        10 => (node(), mode).prop_map(|(id, mode)| Happening::Read(id, mode)),
-        1 => (node(), members).prop_map(|(id, members)| Happening::Members(id, members)),
-        1 => (node(), node()).prop_map(|(from, to)| Happening::Transfer(from, to)),
+        100 => index().prop_map(Action::Deliver),
+        10 => index().prop_map(Action::DeliverCopy),
+        3 => index().prop_map(Action::Lose),
+        3 => prop::collection::vec(index(), 1..6).prop_map(Action::Echo),
+        14 => (node(), 1_u64..250).prop_map(|(id, ms)| Action::Time(id, ms)),
+        40 => node().prop_map(Action::Sync),
+        1 => (node(), 0_usize..8).prop_map(|(id, torn)| Action::Crash(id, torn)),
+        6 => node().prop_map(Action::Start),
+        14 => node().prop_map(Action::Write),
+        10 => (node(), mode).prop_map(|(id, mode)| Action::Read(id, mode)),
+        1 => (node(), members).prop_map(|(id, members)| Action::Members(id, members)),
+        1 => (node(), node()).prop_map(|(from, to)| Action::Transfer(from, to)),
     ]
 }
 
 /// The cluster and the test's own state.
-struct Storm {
+struct FaultTest {
     cluster: Cluster,
     delivered: Vec<Envelope<Message>>,
     /// The version that each node last exposed to a local read.
@@ -72,7 +72,7 @@ struct Storm {
     writes: u64,
 }
 
-impl Storm {
+impl FaultTest {
     fn new() -> Self {
         let mut options = Options::default();
         for (name, value) in [
@@ -98,44 +98,44 @@ impl Storm {
         }
     }
 
-    fn happens(&mut self, happening: Happening) {
+    fn apply(&mut self, action: Action) {
         let cluster = &mut self.cluster;
-        match happening {
-            Happening::Deliver(place) => {
+        match action {
+            Action::Deliver(place) => {
                 if let Some(envelope) = cluster.take(place) {
                     self.delivered.push(envelope.clone());
                     cluster.hand_over(envelope);
                 }
             }
-            Happening::DeliverCopy(place) => {
+            Action::DeliverCopy(place) => {
                 if let Some(envelope) = cluster.take(place) {
                     cluster.on_their_way().push_back(envelope.clone());
                     cluster.hand_over(envelope);
                 }
             }
-            Happening::Lose(place) => drop(cluster.take(place)),
-            Happening::Echo(places) => {
+            Action::Lose(place) => drop(cluster.take(place)),
+            Action::Echo(places) => {
                 for place in places.iter().filter(|_| !self.delivered.is_empty()) {
                     cluster.hand_over(place.get(&self.delivered).clone());
                 }
             }
-            Happening::Time(id, ms) => cluster.advance_ms(ms, &[id]),
-            Happening::Sync(id) => cluster.sync(id),
-            Happening::Crash(id, torn) => {
+            Action::Time(id, ms) => cluster.advance_ms(ms, &[id]),
+            Action::Sync(id) => cluster.sync(id),
+            Action::Crash(id, torn) => {
                 cluster.crash(id, torn);
                 assert_vote_is_remembered(id, cluster.synced(id));
             }
-            Happening::Start(id) if cluster.core(id).is_none() => cluster.start(id),
-            Happening::Start(_) => {}
-            Happening::Write(id) => {
+            Action::Start(id) if cluster.core(id).is_none() => cluster.start(id),
+            Action::Start(_) => {}
+            Action::Write(id) => {
                 self.writes += 1;
                 cluster.write(id, &format!("k{}={}", self.writes % 3, self.writes));
             }
-            Happening::Read(id, mode) => self.read(id, mode),
-            Happening::Members(id, members) => {
+            Action::Read(id, mode) => self.read(id, mode),
+            Action::Members(id, members) => {
                 cluster.change_members(id, &members);
             }
-            Happening::Transfer(from, to) => {
+            Action::Transfer(from, to) => {
                 cluster.transfer(from, to);
             }
         }
@@ -154,7 +154,7 @@ impl Storm {
     }
 
     /// Heals all faults. Returns whether a write then succeeds in time.
-    fn calms_down(&mut self) -> bool {
+    fn recovers(&mut self) -> bool {
         for id in self.cluster.ids() {
             if self.cluster.core(id).is_none() {
                 self.cluster.start(id);
@@ -162,7 +162,7 @@ impl Storm {
             self.cluster.sync(id);
         }
         self.cluster.sync_by_hand = false;
-        for _ in 0..CALM_INTERVALS_MAX {
+        for _ in 0..RECOVERY_INTERVALS_MAX {
             self.cluster.deliver_all();
             let leader = self.cluster.ids().into_iter().find(|id| self.cluster.leads(*id));
             if let Some(leader) = leader {
@@ -199,19 +199,19 @@ fn assert_vote_is_remembered(id: NodeId, records: &[Record]) {
             term,
             index: message::Index(u64::MAX),
         };
-        let ask = Message::RequestVote {
+        let request_vote = Message::RequestVote {
             term,
             last,
             transfer: false,
         };
-        core.receive(candidate, ask.clone());
+        core.receive(candidate, request_vote.clone());
         assert_eq!(core.ready().messages_after, []);
         core.tick(Time(Options::default().election_timeout_us));
-        core.receive(candidate, ask);
-        let answers = core.ready().messages_after;
+        core.receive(candidate, request_vote);
+        let responses = core.ready().messages_after;
         let granted = replayed.voted_for.is_none_or(|voted_for| voted_for == candidate);
         let expected = Message::RequestVoteReply { term, granted };
-        assert_eq!(answers, [(candidate, expected)]);
+        assert_eq!(responses, [(candidate, expected)]);
     }
 }
 
@@ -219,13 +219,13 @@ proptest! {
     #![proptest_config(splitbrain_stage::simulation::seeded(12))]
 
     #[test]
-    fn a_storm_breaks_nothing_and_the_cluster_recovers(
-        happenings in prop::collection::vec(happening(), 0..2_500),
+    fn invariants_hold_under_random_faults_and_the_cluster_recovers(
+        actions in prop::collection::vec(action(), 0..2_500),
     ) {
-        let mut storm = Storm::new();
-        for happening in happenings {
-            storm.happens(happening);
+        let mut test = FaultTest::new();
+        for action in actions {
+            test.apply(action);
         }
-        prop_assert!(storm.calms_down(), "nobody is served after the storm");
+        prop_assert!(test.recovers(), "no write succeeded after the faults ended");
     }
 }

@@ -19,7 +19,7 @@ use splitbrain_raft::{Membership, Options, Raft};
 use crate::cluster::n;
 
 /// A single node, `n1`, whose disk syncs immediately.
-struct Solo {
+struct SingleNode {
     core: Raft,
     now: Time,
 }
@@ -54,7 +54,7 @@ impl Outcome {
     }
 }
 
-impl Solo {
+impl SingleNode {
     /// A new node in a cluster of `voters` voters.
     fn new(voters: u16) -> Self {
         Self::start(voters, 1, Vec::new())
@@ -77,12 +77,12 @@ impl Solo {
             options: Options::default(),
         };
         let now = Time(0);
-        let mut solo = Self {
+        let mut node = Self {
             core: Raft::start(setup, records, now),
             now,
         };
-        solo.outcome();
-        solo
+        node.outcome();
+        node
     }
 
     /// Collects output until there is no more.

@@ -8,7 +8,7 @@ use super::*;
 #[test]
 fn s5_2_a_node_begins_as_follower_whatever_it_was() {
     let voted_for_itself = vec![vote(4, Some(n(1)))];
-    let node = Solo::start(3, 1, voted_for_itself);
+    let node = SingleNode::start(3, 1, voted_for_itself);
     let status = node.core.status();
     assert_eq!(
         (status.role, status.term, status.leader),
@@ -19,7 +19,7 @@ fn s5_2_a_node_begins_as_follower_whatever_it_was() {
 /// "Each server will vote for at most one candidate in a given term, on a first-come-first-served basis."
 #[test]
 fn s5_2_a_vote_is_given_once_a_term() {
-    let mut node = Solo::new(3);
+    let mut node = SingleNode::new(3);
     node.pass_ms(200);
     let first = node.receive(2, request_vote(1, at(0, 0)));
     assert_eq!(first.message(), &vote_reply(1, true));
@@ -37,14 +37,14 @@ fn s5_2_a_vote_is_given_once_a_term() {
 
 /// Figure 2: votedFor is "updated on stable storage before responding to RPCs".
 #[test]
-fn s5_2_a_vote_leaves_with_its_record() {
-    let mut voter = Solo::new(3);
+fn s5_2_a_vote_is_persisted_before_it_is_sent() {
+    let mut voter = SingleNode::new(3);
     voter.pass_ms(200);
     let granted = voter.receive(2, request_vote(1, at(0, 0)));
     assert_eq!(granted.records.last(), Some(&vote(1, Some(n(2)))));
     assert!(granted.at_once.is_empty());
 
-    let mut candidate = Solo::new(3);
+    let mut candidate = SingleNode::new(3);
     candidate.time_out();
     let campaign = candidate.receive(2, pre_vote_reply(1));
     assert_eq!(campaign.records, [vote(1, Some(n(1)))], "it votes for itself");
@@ -56,7 +56,7 @@ fn s5_2_a_vote_leaves_with_its_record() {
 /// the same term."
 #[test]
 fn s5_2_a_majority_of_votes_wins_and_no_less() {
-    let mut node = Solo::new(5);
+    let mut node = SingleNode::new(5);
     node.campaign();
     node.receive(2, vote_reply(1, true));
     node.receive(2, vote_reply(1, true));
@@ -73,8 +73,8 @@ fn s5_2_a_majority_of_votes_wins_and_no_less() {
 /// "Once a candidate wins an election, it becomes leader. It then sends heartbeat messages to all of the other
 /// servers to establish its authority and prevent new elections."
 #[test]
-fn s5_2_a_new_leader_is_heard_at_once_and_at_every_interval() {
-    let mut leader = Solo::new(5);
+fn s5_2_a_new_leader_sends_heartbeats_immediately_and_periodically() {
+    let mut leader = SingleNode::new(5);
     leader.campaign();
     leader.receive(2, vote_reply(1, true));
     let first = leader.receive(3, vote_reply(1, true));
@@ -88,7 +88,7 @@ fn s5_2_a_new_leader_is_heard_at_once_and_at_every_interval() {
 /// leader as legitimate and returns to follower state."
 #[test]
 fn s5_2_a_candidate_that_hears_a_leader_of_its_term_follows_it() {
-    let mut candidate = Solo::new(3);
+    let mut candidate = SingleNode::new(3);
     candidate.campaign();
     candidate.receive(3, append(1, at(0, 0), &[1], 0));
     let status = candidate.core.status();
@@ -101,7 +101,7 @@ fn s5_2_a_candidate_that_hears_a_leader_of_its_term_follows_it() {
 /// continues in candidate state."
 #[test]
 fn s5_2_a_candidate_ignores_a_leader_of_an_earlier_term() {
-    let mut candidate = Solo::with_log(&[1]);
+    let mut candidate = SingleNode::with_log(&[1]);
     candidate.campaign();
     candidate.receive(3, append(1, at(1, 1), &[1], 0));
     assert_eq!(candidate.core.status().role, Role::Candidate);
@@ -114,7 +114,7 @@ fn s5_2_election_timeouts_are_spread_over_their_interval() {
     let least = Options::default().election_timeout_us;
     let mut timeouts = Vec::new();
     for seed in 0..40 {
-        let mut node = Solo::start(3, seed, Vec::new());
+        let mut node = SingleNode::start(3, seed, Vec::new());
         let start = node.now;
         timeouts.push(node.core.deadline().micros_since(start));
         node.time_out();
@@ -138,13 +138,13 @@ fn s5_2_election_timeouts_are_spread_over_their_interval() {
 /// "A server remains in follower state as long as it receives valid RPCs from a leader or candidate."
 #[test]
 fn s5_2_leaders_and_granted_votes_reset_the_election_timeout_and_nothing_else_does() {
-    let mut node = Solo::new(3);
+    let mut node = SingleNode::new(3);
     node.pass_ms(199);
     let deadline = node.core.deadline();
     node.receive(2, append(1, at(0, 0), &[], 0));
     assert!(node.core.deadline() > deadline);
 
-    let mut node = Solo::with_log(&[1]);
+    let mut node = SingleNode::with_log(&[1]);
     node.pass_ms(200);
     let deadline = node.core.deadline();
     node.receive(2, pre_vote(2, at(1, 1)));
@@ -159,7 +159,7 @@ fn s5_2_leaders_and_granted_votes_reset_the_election_timeout_and_nothing_else_do
 /// enough.
 #[test]
 fn s5_2_a_candidate_leads_only_when_its_own_vote_is_on_disk() {
-    let mut alone = Solo::new(1);
+    let mut alone = SingleNode::new(1);
     let mut positions = Vec::new();
     for _ in 0..2 {
         alone.now = alone.core.deadline();

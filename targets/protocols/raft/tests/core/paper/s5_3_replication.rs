@@ -5,7 +5,7 @@ use super::*;
 /// Figure 2, AppendEntries 2: "Reply false if log doesn't contain an entry at prevLogIndex whose term matches
 /// prevLogTerm". The rejection includes the backtracking hint from the end of §5.3.
 #[test]
-fn s5_3_the_consistency_check_tells_where_the_logs_may_meet() {
+fn s5_3_a_failed_consistency_check_returns_a_backtracking_hint() {
     let conflict = |term: Option<u64>, first: u64| (term.map(Term), Index(first));
     for (prev, expected) in [
         (at(0, 0), Ok(1)),
@@ -16,7 +16,7 @@ fn s5_3_the_consistency_check_tells_where_the_logs_may_meet() {
         (at(5, 4), Err(conflict(Some(3), 4))),
         (at(3, 2), Err(conflict(Some(1), 1))),
     ] {
-        let mut follower = Solo::with_log(&[1, 1, 1, 3, 3]);
+        let mut follower = SingleNode::with_log(&[1, 1, 1, 3, 3]);
         let answer = follower.receive(2, append(5, prev, &[5], 0));
         let Message::AppendEntriesReply { outcome, .. } = answer.message() else {
             panic!("{answer:?}");
@@ -39,8 +39,8 @@ fn s5_3_the_consistency_check_tells_where_the_logs_may_meet() {
 /// Figure 2, AppendEntries 3: "If an existing entry conflicts with a new one (same index but different terms),
 /// delete the existing entry and all that follow it".
 #[test]
-fn s5_3_a_conflicting_entry_goes_with_all_after_it() {
-    let mut follower = Solo::with_log(&[1, 2, 2, 2]);
+fn s5_3_a_conflict_truncates_the_log() {
+    let mut follower = SingleNode::with_log(&[1, 2, 2, 2]);
     let answer = follower.receive(2, append(3, at(1, 1), &[3], 0));
     assert_eq!(follower.log(), [1, 3]);
     assert_eq!(matched_up_to(answer.message()), Some(2));
@@ -57,15 +57,15 @@ fn s5_3_a_conflicting_entry_goes_with_all_after_it() {
 /// Conversely, matching entries delete nothing, even if they end before the log does. A delayed message must
 /// not remove entries from a newer one, because they may be committed.
 #[test]
-fn s5_3_an_overtaken_message_deletes_nothing() {
-    let mut follower = Solo::with_log(&[1]);
+fn s5_3_a_delayed_message_deletes_nothing() {
+    let mut follower = SingleNode::with_log(&[1]);
     follower.receive(2, append(1, at(1, 1), &[1, 1, 1], 0));
     let late = follower.receive(2, append(1, at(1, 1), &[1], 0));
     assert_eq!(follower.log(), [1, 1, 1, 1]);
     assert_eq!(
         matched_up_to(late.message()),
         Some(2),
-        "it vouches only for what it was asked"
+        "it acknowledges only the entries in the request"
     );
     assert!(late.records.is_empty());
 }
@@ -73,8 +73,8 @@ fn s5_3_an_overtaken_message_deletes_nothing() {
 /// Figure 2, AppendEntries 5: "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new
 /// entry)".
 #[test]
-fn s5_3_a_follower_commits_no_further_than_it_was_compared() {
-    let mut follower = Solo::with_log(&[1, 1, 2, 2]);
+fn s5_3_a_follower_commits_only_up_to_the_last_new_entry() {
+    let mut follower = SingleNode::with_log(&[1, 1, 2, 2]);
     follower.receive(2, append(3, at(1, 1), &[1], 4));
     assert_eq!(follower.committed(), 2);
     follower.receive(2, append(3, at(1, 1), &[], 4));
@@ -86,7 +86,7 @@ fn s5_3_a_follower_commits_no_further_than_it_was_compared() {
 /// "The leader decides when it is safe to apply a log entry": when a majority has it, and once only.
 #[test]
 fn s5_3_a_majority_commits_and_each_entry_is_applied_once() {
-    let mut leader = Solo::new(5);
+    let mut leader = SingleNode::new(5);
     leader.campaign();
     leader.receive(2, vote_reply(1, true));
     leader.receive(3, vote_reply(1, true));
@@ -101,8 +101,8 @@ fn s5_3_a_majority_commits_and_each_entry_is_applied_once() {
 
 /// Leader Append-Only (figure 3): no response makes a leader overwrite or delete its entries.
 #[test]
-fn s5_3_no_answer_makes_a_leader_change_its_log() {
-    let mut leader = Solo::with_log(&[1, 1, 2]);
+fn s5_3_no_response_makes_a_leader_change_its_log() {
+    let mut leader = SingleNode::with_log(&[1, 1, 2]);
     leader.lead();
     let log = leader.log();
     for (first_index, term) in [(1, None), (9, None), (2, Some(Term(1))), (3, Some(Term(7)))] {

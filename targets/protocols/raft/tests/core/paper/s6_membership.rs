@@ -14,7 +14,7 @@ fn membership(voters: &[u16], outgoing: &[u16]) -> Membership {
 }
 
 /// A node whose log ends with this membership, after one entry.
-fn with_membership(voters: u16, membership: Membership) -> Solo {
+fn with_membership(voters: u16, membership: Membership) -> SingleNode {
     let mut records = vec![vote(1, None)];
     records.extend(entries(1, &[1]).into_iter().map(Record::Entry));
     records.push(Record::Entry(Entry {
@@ -22,7 +22,7 @@ fn with_membership(voters: u16, membership: Membership) -> Solo {
         term: Term(1),
         payload: Payload::Membership(membership),
     }));
-    Solo::start(voters, 1, records)
+    SingleNode::start(voters, 1, records)
 }
 
 fn asked(outcome: &Outcome) -> BTreeSet<u16> {
@@ -96,7 +96,7 @@ fn s6_a_node_that_has_left_does_not_campaign() {
 /// A node can receive `RequestVote` before it learns of the configuration that the candidate uses.
 #[test]
 fn s6_a_node_votes_although_its_own_log_does_not_name_the_candidate() {
-    let mut node = Solo::new(3);
+    let mut node = SingleNode::new(3);
     node.pass_ms(200);
     let answer = node.receive(5, request_vote(1, at(0, 0)));
     assert_eq!(answer.message(), &vote_reply(1, true));

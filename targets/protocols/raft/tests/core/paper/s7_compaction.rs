@@ -25,8 +25,8 @@ fn received(outcome: &Outcome) -> u64 {
 
 /// Figure 13, 2 to 4: each chunk is written at its offset and acknowledged, until the last one arrives.
 #[test]
-fn s7_pieces_are_gathered_in_order_and_others_answered_with_where_to_go_on() {
-    let mut node = Solo::with_log(&[1]);
+fn s7_chunks_are_accepted_in_order_and_responses_give_the_next_offset() {
+    let mut node = SingleNode::with_log(&[1]);
     assert_eq!(
         received(&node.receive(2, piece(at(5, 2), 3, b"def", true))),
         0,
@@ -50,8 +50,8 @@ fn s7_pieces_are_gathered_in_order_and_others_answered_with_where_to_go_on() {
 
 /// Figure 13, 5: "discard any existing or partial snapshot with a smaller index".
 #[test]
-fn s7_a_newer_snapshot_starts_from_its_first_piece() {
-    let mut node = Solo::with_log(&[1]);
+fn s7_a_newer_snapshot_starts_from_its_first_chunk() {
+    let mut node = SingleNode::with_log(&[1]);
     node.receive(2, piece(at(5, 2), 0, b"abc", false));
     assert_eq!(received(&node.receive(2, piece(at(6, 2), 3, b"xyz", true))), 0);
     let done = node.receive(2, piece(at(6, 2), 0, b"xyz", true));
@@ -62,10 +62,10 @@ fn s7_a_newer_snapshot_starts_from_its_first_piece() {
 /// the log is discarded.
 #[test]
 fn s7_a_snapshot_keeps_the_log_only_where_it_agrees() {
-    let mut agrees = Solo::with_log(&[1, 1, 2, 2]);
+    let mut agrees = SingleNode::with_log(&[1, 1, 2, 2]);
     agrees.receive(2, piece(at(3, 2), 0, b"s", true));
     assert_eq!((agrees.core.base(), agrees.log()), (3, vec![2]));
-    let mut differs = Solo::with_log(&[1, 1, 1, 1]);
+    let mut differs = SingleNode::with_log(&[1, 1, 1, 1]);
     differs.receive(2, piece(at(3, 2), 0, b"s", true));
     assert_eq!((differs.core.base(), differs.log()), (3, vec![]));
 }
@@ -73,7 +73,7 @@ fn s7_a_snapshot_keeps_the_log_only_where_it_agrees() {
 /// Figure 13, 8: "load snapshot's cluster configuration".
 #[test]
 fn s7_a_snapshot_brings_its_membership() {
-    let mut node = Solo::with_log(&[1]);
+    let mut node = SingleNode::with_log(&[1]);
     node.receive(2, piece(at(5, 2), 0, b"s", true));
     assert_eq!(node.core.voters(), [n(1), n(2), n(7)]);
 }
@@ -81,7 +81,7 @@ fn s7_a_snapshot_brings_its_membership() {
 /// A snapshot that ends at or before the follower's commit index changes nothing.
 #[test]
 fn s7_a_snapshot_of_what_is_committed_changes_nothing() {
-    let mut node = Solo::with_log(&[1, 1, 2]);
+    let mut node = SingleNode::with_log(&[1, 1, 2]);
     node.receive(2, append(3, at(3, 2), &[3], 4));
     let late = node.receive(2, piece(at(2, 1), 0, b"s", true));
     assert_eq!(matched_up_to(late.message()), Some(2));
@@ -92,7 +92,7 @@ fn s7_a_snapshot_of_what_is_committed_changes_nothing() {
 /// Entries that a snapshot covers can still arrive after it. They are committed, so they match.
 #[test]
 fn s7_entries_from_before_the_snapshot_are_accepted_unseen() {
-    let mut node = Solo::with_log(&[1]);
+    let mut node = SingleNode::with_log(&[1]);
     node.receive(2, piece(at(3, 2), 0, b"s", true));
     let late = node.receive(2, append(3, at(1, 1), &[1, 2, 3], 0));
     assert_eq!(matched_up_to(late.message()), Some(4));
@@ -109,7 +109,7 @@ fn s7_a_restart_restores_the_snapshot_and_the_log_after_it() {
     });
     let mut records = vec![vote(4, None), snapshot];
     records.extend(entries(4, &[2, 4]).into_iter().map(Record::Entry));
-    let node = Solo::start(3, 1, records);
+    let node = SingleNode::start(3, 1, records);
     let status = node.core.status();
     assert_eq!(
         (status.committed, status.applied, status.last),

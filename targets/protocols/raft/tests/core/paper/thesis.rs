@@ -7,8 +7,8 @@ use super::*;
 
 /// §3.10: `TimeoutNow` "has the same effect as the target server's election timer firing", without a pre-vote.
 #[test]
-fn thesis_s3_10_timeout_now_starts_a_campaign_that_says_why() {
-    let mut node = Solo::with_log(&[1]);
+fn thesis_s3_10_timeout_now_starts_an_election_with_the_transfer_flag() {
+    let mut node = SingleNode::with_log(&[1]);
     node.receive(2, append(1, at(1, 1), &[], 0));
     let campaign = node.receive(2, Message::TimeoutNow { term: Term(1) });
     let asks = Message::RequestVote {
@@ -22,7 +22,7 @@ fn thesis_s3_10_timeout_now_starts_a_campaign_that_says_why() {
 /// §3.10: a delayed `TimeoutNow` from an earlier term is ignored.
 #[test]
 fn thesis_s3_10_timeout_now_of_an_earlier_term_is_ignored() {
-    let mut node = Solo::with_log(&[2]);
+    let mut node = SingleNode::with_log(&[2]);
     node.receive(2, append(2, at(1, 2), &[], 0));
     assert!(node.receive(3, Message::TimeoutNow { term: Term(1) }).is_silent());
     assert_eq!(node.core.status().leader, Some(n(2)));
@@ -31,8 +31,8 @@ fn thesis_s3_10_timeout_now_of_an_earlier_term_is_ignored() {
 /// §4.2.3: "if a server receives a RequestVote request within the minimum election timeout of hearing from a current
 /// leader, it does not update its term or grant its vote" — unless the leader itself wants the change.
 #[test]
-fn thesis_s4_2_3_a_node_that_hears_its_leader_is_deaf_to_candidates() {
-    let mut node = Solo::new(3);
+fn thesis_s4_2_3_a_node_with_a_live_leader_ignores_vote_requests() {
+    let mut node = SingleNode::new(3);
     node.receive(2, append(1, at(0, 0), &[1], 0));
     node.pass_ms(199);
     assert!(node.receive(3, request_vote(2, at(1, 1))).is_silent());
@@ -44,7 +44,7 @@ fn thesis_s4_2_3_a_node_that_hears_its_leader_is_deaf_to_candidates() {
     };
     assert_eq!(node.receive(3, wanted).message(), &vote_reply(2, true));
 
-    let mut node = Solo::new(3);
+    let mut node = SingleNode::new(3);
     node.receive(2, append(1, at(0, 0), &[1], 0));
     node.now = node.now.plus_micros(200_000);
     node.core.tick(node.now);
@@ -58,7 +58,7 @@ fn thesis_s4_2_3_a_node_that_hears_its_leader_is_deaf_to_candidates() {
 /// of its cluster"; here the time is a setting.
 #[test]
 fn thesis_s6_2_a_leader_steps_down_without_a_quorum_and_not_with_one() {
-    let mut leader = Solo::new(5);
+    let mut leader = SingleNode::new(5);
     leader.campaign();
     leader.receive(2, vote_reply(1, true));
     leader.receive(3, vote_reply(1, true));
@@ -101,8 +101,8 @@ fn thesis_s6_4_1_a_lease_ends_in_time_whatever_the_clocks_do_within_the_bound() 
 /// §6.4.1: leases depend on "the servers' promise not to vote" for an election timeout (§4.2.3). A voter
 /// keeps that promise even if it has already adopted the candidate's term from another message.
 #[test]
-fn thesis_s6_4_1_a_voter_of_a_lease_is_deaf_in_a_term_that_it_adopted_otherwise() {
-    let mut voter = Solo::new(3);
+fn thesis_s6_4_1_a_voter_honors_a_lease_after_adopting_a_later_term() {
+    let mut voter = SingleNode::new(3);
     voter.receive(2, append(1, at(0, 0), &[1], 0));
     voter.receive(3, vote_reply(2, false));
     assert_eq!(voter.term(), 2);
@@ -118,7 +118,7 @@ fn thesis_s6_4_1_a_voter_of_a_lease_is_deaf_in_a_term_that_it_adopted_otherwise(
 /// them.
 #[test]
 fn thesis_s9_6_a_pre_vote_changes_nothing() {
-    let mut node = Solo::with_log(&[1]);
+    let mut node = SingleNode::with_log(&[1]);
     node.pass_ms(200);
     let deadline = node.core.deadline();
     for from in [2, 3] {
@@ -133,7 +133,7 @@ fn thesis_s9_6_a_pre_vote_changes_nothing() {
 /// willing to grant the candidate their votes".
 #[test]
 fn thesis_s9_6_a_term_begins_only_with_a_majority_of_pre_votes() {
-    let mut node = Solo::new(5);
+    let mut node = SingleNode::new(5);
     node.time_out();
     node.receive(2, pre_vote_reply(1));
     node.receive(2, pre_vote_reply(1));
@@ -151,7 +151,7 @@ fn thesis_s9_6_a_term_begins_only_with_a_majority_of_pre_votes() {
 /// waits for its own disk before it commits.
 #[test]
 fn thesis_s10_2_1_a_leader_sends_before_its_own_disk_has_synced() {
-    let mut leader = Solo::new(3);
+    let mut leader = SingleNode::new(3);
     leader.lead();
     leader.receive(2, matched(1, 1));
     let id = RequestId {
