@@ -27,7 +27,7 @@ const BACKOFF_MAX: u32 = 2;
 
 /// One end's part of a connection ID. A server never reuses one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Number {
+pub struct EndpointId {
     /// The server's incarnation.
     pub incarnation: Incarnation,
     /// A counter within that incarnation.
@@ -38,9 +38,9 @@ pub struct Number {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Connection {
     /// Chosen by the learner, which opens the connection.
-    pub learner: Number,
+    pub learner: EndpointId,
     /// Chosen by the leader. `None` until the learner has received a frame from it.
-    pub leader: Option<Number>,
+    pub leader: Option<EndpointId>,
 }
 
 /// A batch of packets on a connection, with a cumulative acknowledgment.
@@ -68,13 +68,13 @@ pub(crate) struct Channel {
     outgoing: VecDeque<Packet>,
     acked: u64,
     /// The number of packets in `outgoing` that have been sent at least once.
-    on_their_way: usize,
-    repeat_at: Time,
+    in_flight: usize,
+    retransmit_at: Time,
     backoff: u32,
     /// All packets up to this sequence number have been received.
     received: u64,
     /// Packets that arrived out of order, by sequence number.
-    early: BTreeMap<u64, Packet>,
+    out_of_order: BTreeMap<u64, Packet>,
     /// The number of packets received since the last acknowledgment, and the deadline for the next one.
     unacknowledged: u64,
     acknowledge_at: Time,
@@ -88,11 +88,11 @@ impl Channel {
             repeat_after_us,
             outgoing: VecDeque::new(),
             acked: 0,
-            on_their_way: 0,
-            repeat_at: Time(0),
+            in_flight: 0,
+            retransmit_at: Time(0),
             backoff: 0,
             received: 0,
-            early: BTreeMap::new(),
+            out_of_order: BTreeMap::new(),
             unacknowledged: 0,
             acknowledge_at: Time(0),
         }
@@ -103,11 +103,10 @@ impl Channel {
     }
 
     /// Whether the ID identifies this connection. The learner does not know the leader's part at first.
-    pub(crate) fn is(&self, name: Connection) -> bool {
-        let opening = self.by_leader && name.leader.is_none();
+    pub(crate) fn is(&self, id: Connection) -> bool {
+        let opening = self.by_leader && id.leader.is_none();
         let opened = !self.by_leader && self.connection.leader.is_none();
-        self.connection.learner == name.learner
-            && (opening || opened || self.connection.leader == name.leader)
+        self.connection.learner == id.learner && (opening || opened || self.connection.leader == id.leader)
     }
 
     /// Whether any packet has been received.
@@ -116,7 +115,7 @@ impl Channel {
     }
 
     /// Whether the send queue has exceeded its limit.
-    pub(crate) fn is_overfull(&self) -> bool {
+    pub(crate) fn is_queue_full(&self) -> bool {
         self.outgoing.len() > QUEUE_PACKETS_MAX
     }
 
@@ -126,7 +125,10 @@ impl Channel {
 
     /// Handles a frame of this connection, and returns the packets that can now be delivered in order.
     pub(crate) fn receive(&mut self, frame: Frame, now: Time) -> Vec<Packet> {
-        debug_assert!(self.is(frame.connection), "the caller looks at the name first");
+        debug_assert!(
+            self.is(frame.connection),
+            "the caller checks the connection ID first"
+        );
         if !self.by_leader {
             self.connection.leader = frame.connection.leader;
         }
@@ -136,14 +138,14 @@ impl Channel {
             if number <= self.received {
                 // A duplicate. The acknowledgment may have been lost, so resend it immediately.
                 self.unacknowledged = UNACKNOWLEDGED_MAX;
-            } else if number == self.received + 1 && self.early.is_empty() {
+            } else if number == self.received + 1 && self.out_of_order.is_empty() {
                 self.received = number;
                 ready.push(packet);
             } else if number - self.received <= WINDOW_PACKETS as u64 {
-                self.early.insert(number, packet);
+                self.out_of_order.insert(number, packet);
             }
         }
-        while let Some(packet) = self.early.remove(&(self.received + 1)) {
+        while let Some(packet) = self.out_of_order.remove(&(self.received + 1)) {
             self.received += 1;
             ready.push(packet);
         }
@@ -157,40 +159,42 @@ impl Channel {
     }
 
     fn acknowledged(&mut self, up_to: u64, now: Time) {
-        let news = up_to.saturating_sub(self.acked);
-        let news = usize::try_from(news).unwrap_or(usize::MAX).min(self.on_their_way);
-        if news == 0 {
+        let newly_acked = up_to.saturating_sub(self.acked);
+        let newly_acked = usize::try_from(newly_acked)
+            .unwrap_or(usize::MAX)
+            .min(self.in_flight);
+        if newly_acked == 0 {
             return;
         }
-        self.outgoing.drain(..news);
-        self.acked += news as u64;
-        self.on_their_way -= news;
+        self.outgoing.drain(..newly_acked);
+        self.acked += newly_acked as u64;
+        self.in_flight -= newly_acked;
         self.backoff = 0;
-        self.repeat_at = now.plus_micros(self.repeat_after_us);
+        self.retransmit_at = now.plus_micros(self.repeat_after_us);
     }
 
     /// The frames to send now.
     pub(crate) fn frames(&mut self, now: Time) -> Vec<Frame> {
         let mut frames = Vec::new();
         let window = self.outgoing.len().min(WINDOW_PACKETS);
-        let repeat = self.on_their_way > 0 && now >= self.repeat_at;
-        let from = if repeat { 0 } else { self.on_their_way };
-        if repeat || (self.on_their_way == 0 && window > 0) {
-            self.backoff = if repeat {
+        let retransmit = self.in_flight > 0 && now >= self.retransmit_at;
+        let from = if retransmit { 0 } else { self.in_flight };
+        if retransmit || (self.in_flight == 0 && window > 0) {
+            self.backoff = if retransmit {
                 (self.backoff + 1).min(BACKOFF_MAX)
             } else {
                 0
             };
-            self.repeat_at = now.plus_micros(self.repeat_after_us << self.backoff);
+            self.retransmit_at = now.plus_micros(self.repeat_after_us << self.backoff);
         }
         let mut next = from;
         while next < window {
-            let packets = self.cut_frame(next, window);
+            let packets = self.next_frame_packets(next, window);
             let first = self.acked + 1 + next as u64;
             next += packets.len();
             frames.push(self.frame(first, packets));
         }
-        self.on_their_way = self.on_their_way.max(window);
+        self.in_flight = self.in_flight.max(window);
         let acknowledge = self.unacknowledged >= UNACKNOWLEDGED_MAX
             || self.unacknowledged > 0 && now >= self.acknowledge_at;
         if frames.is_empty() && acknowledge {
@@ -202,7 +206,7 @@ impl Channel {
         frames
     }
 
-    fn cut_frame(&self, from: usize, to: usize) -> Vec<Packet> {
+    fn next_frame_packets(&self, from: usize, to: usize) -> Vec<Packet> {
         let mut bytes = 0;
         let waiting = self.outgoing.range(from..to).take(FRAME_PACKETS_MAX);
         let fits = |packet: &&Packet| {
@@ -225,9 +229,9 @@ impl Channel {
 
     /// The time of the next retransmission or delayed acknowledgment.
     pub(crate) fn deadline(&self) -> Option<Time> {
-        let repeat = (self.on_their_way > 0).then_some(self.repeat_at);
+        let retransmit = (self.in_flight > 0).then_some(self.retransmit_at);
         let acknowledge = (self.unacknowledged > 0).then_some(self.acknowledge_at);
-        [repeat, acknowledge].into_iter().flatten().min()
+        [retransmit, acknowledge].into_iter().flatten().min()
     }
 }
 
@@ -250,8 +254,8 @@ mod tests {
 
     const REPEAT_US: u64 = 1_000;
 
-    fn number(count: u64) -> Number {
-        Number {
+    fn number(count: u64) -> EndpointId {
+        EndpointId {
             incarnation: Incarnation(1),
             count,
         }
@@ -278,40 +282,45 @@ mod tests {
 
     /// What the network does with a frame.
     #[derive(Clone, Copy, Debug)]
-    enum Fate {
+    enum Delivery {
         Lost,
         Twice,
         Late,
         OnTime,
     }
 
-    fn fates() -> impl Strategy<Value = Vec<Fate>> {
-        let fate = prop_oneof![
-            Just(Fate::Lost),
-            Just(Fate::Twice),
-            Just(Fate::Late),
-            Just(Fate::OnTime)
+    fn deliveries() -> impl Strategy<Value = Vec<Delivery>> {
+        let delivery = prop_oneof![
+            Just(Delivery::Lost),
+            Just(Delivery::Twice),
+            Just(Delivery::Late),
+            Just(Delivery::OnTime)
         ];
-        prop::collection::vec(fate, 0..400)
+        prop::collection::vec(delivery, 0..400)
     }
 
     /// Exchanges frames for `rounds` rounds, and returns the packets delivered to the learner and to the
     /// leader.
-    fn talk(learner: &mut Channel, leader: &mut Channel, fates: &[Fate], rounds: u64) -> [Vec<Packet>; 2] {
+    fn exchange(
+        learner: &mut Channel,
+        leader: &mut Channel,
+        deliveries: &[Delivery],
+        rounds: u64,
+    ) -> [Vec<Packet>; 2] {
         let ends = [learner, leader];
         let mut arrived = [Vec::new(), Vec::new()];
         let mut late: [Vec<Frame>; 2] = [Vec::new(), Vec::new()];
-        let mut fate = fates.iter().chain(std::iter::repeat(&Fate::OnTime));
+        let mut delivery = deliveries.iter().chain(std::iter::repeat(&Delivery::OnTime));
         for round in 0..rounds {
             let now = Time(round * REPEAT_US / 2);
             for from in [0, 1] {
                 let mut frames = std::mem::take(&mut late[from]);
                 for frame in ends[from].frames(now) {
-                    match fate.next().expect("an endless supply") {
-                        Fate::Lost => {}
-                        Fate::Twice => frames.extend([frame.clone(), frame]),
-                        Fate::Late => late[from].push(frame),
-                        Fate::OnTime => frames.push(frame),
+                    match delivery.next().expect("an endless supply") {
+                        Delivery::Lost => {}
+                        Delivery::Twice => frames.extend([frame.clone(), frame]),
+                        Delivery::Late => late[from].push(frame),
+                        Delivery::OnTime => frames.push(frame),
                     }
                 }
                 // Deliver in reverse order, to test reordering.
@@ -329,20 +338,20 @@ mod tests {
         #![proptest_config(splitbrain_stage::simulation::seeded(256))]
 
         #[test]
-        fn packets_arrive_once_and_in_order(fates in fates(), counts in (1_u64..700, 0_u64..700)) {
+        fn packets_arrive_once_and_in_order(deliveries in deliveries(), counts in (1_u64..700, 0_u64..700)) {
             let (mut learner, mut leader) = ends();
             (0..counts.0).for_each(|value| learner.send(packet(value)));
             (0..counts.1).for_each(|value| leader.send(packet(value)));
-            let [at_learner, at_leader] = talk(&mut learner, &mut leader, &fates, 3_000);
+            let [at_learner, at_leader] = exchange(&mut learner, &mut leader, &deliveries, 3_000);
             prop_assert_eq!(at_leader, (0..counts.0).map(packet).collect::<Vec<_>>());
             prop_assert_eq!(at_learner, (0..counts.1).map(packet).collect::<Vec<_>>());
-            prop_assert_eq!(learner.deadline(), None, "nothing is left to say");
+            prop_assert_eq!(learner.deadline(), None, "nothing is left to send");
             prop_assert_eq!(leader.deadline(), None);
         }
     }
 
     #[test]
-    fn frames_of_another_connection_are_told_apart() {
+    fn frames_of_another_connection_are_distinguished() {
         let (mut learner, leader) = ends();
         let opening = learner.connection();
         assert!(
@@ -377,7 +386,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_than_a_window_is_on_its_way() {
+    fn at_most_one_window_is_in_flight() {
         let (mut learner, _) = ends();
         (0..2_000).for_each(|value| learner.send(packet(value)));
         let frames = learner.frames(Time(0));

@@ -62,7 +62,7 @@ impl Zab {
         }
     }
 
-    fn beats(&self, new: &Vote, old: &Vote) -> bool {
+    fn supersedes(&self, new: &Vote, old: &Vote) -> bool {
         is_better(new, old, self.is(Mutant::VotesByMyid))
     }
 
@@ -158,14 +158,16 @@ impl Zab {
         let from_voter = self.members.contains(&from);
         if !matches!(self.state, State::Looking(_)) {
             if n.state == ServerState::Looking && !self.is_observer() {
-                let answer = self.notification();
-                self.send(from, answer);
+                let response = self.notification();
+                self.send(from, response);
             }
             return;
         }
         match n.state {
             ServerState::Looking if from_voter && !self.is_observer() => self.on_vote(from, n),
-            ServerState::Following | ServerState::Leading if from_voter => self.on_settled_vote(from, n),
+            ServerState::Following | ServerState::Leading if from_voter => {
+                self.on_vote_out_of_election(from, n)
+            }
             // Observers do not vote.
             _ => {}
         }
@@ -175,8 +177,8 @@ impl Zab {
     fn on_vote(&mut self, from: NodeId, n: Notification) {
         if n.election_epoch < self.election_epoch {
             // The sender is in an earlier round, so notify it of this one.
-            let answer = self.notification();
-            self.send(from, answer);
+            let response = self.notification();
+            self.send(from, response);
             return;
         }
         let own = self.own_vote();
@@ -187,12 +189,16 @@ impl Zab {
             self.election_epoch = n.election_epoch;
             looking.recvset.clear();
             looking.recvset.insert(from, n.vote);
-            let vote = if self.beats(&n.vote, &own) { n.vote } else { own };
+            let vote = if self.supersedes(&n.vote, &own) {
+                n.vote
+            } else {
+                own
+            };
             self.cast_vote(vote);
             return;
         }
         looking.recvset.insert(from, n.vote);
-        if self.beats(&n.vote, &self.vote) {
+        if self.supersedes(&n.vote, &self.vote) {
             self.cast_vote(n.vote);
         } else {
             self.await_better_vote(false);
@@ -201,7 +207,7 @@ impl Zab {
 
     /// Handles the vote of a server that is following or leading. Joins that leader if a quorum follows it
     /// and it reports that it is leading.
-    fn on_settled_vote(&mut self, from: NodeId, n: Notification) {
+    fn on_vote_out_of_election(&mut self, from: NodeId, n: Notification) {
         let same_round = n.election_epoch == self.election_epoch;
         let State::Looking(looking) = &mut self.state else {
             return;

@@ -50,7 +50,7 @@ pub(crate) struct Leading {
 #[derive(Debug)]
 pub(crate) struct LearnerHandler {
     pub(crate) channel: Channel,
-    pub(crate) heard_at: Time,
+    pub(crate) last_contact: Time,
     pub(crate) stage: HandlerStage,
     /// Whether the learner receives proposals, rather than only committed transactions.
     pub(crate) gets_proposals: bool,
@@ -60,7 +60,7 @@ pub(crate) struct LearnerHandler {
     acked: Zxid,
     /// Only with a mutant: the first proposal of its `Diff` that was not committed when it was sent.
     pub(crate) outstanding: Option<Zxid>,
-    told_commit: Zxid,
+    sent_commit: Zxid,
 }
 
 /// A learner's progress through the phases, as seen by the leader.
@@ -121,7 +121,7 @@ impl Zab {
             return;
         }
         let connection = Connection {
-            leader: Some(self.next_number()),
+            leader: Some(self.next_endpoint_id()),
             ..opening
         };
         let (now, repeat_after_us) = (self.now, self.options.repeat_after_us);
@@ -131,18 +131,18 @@ impl Zab {
             from,
             LearnerHandler {
                 channel: Channel::new(connection, true, repeat_after_us),
-                heard_at: now,
+                last_contact: now,
                 stage: HandlerStage::Connected,
                 gets_proposals,
                 sent: 0,
                 acked: Zxid(0),
                 outstanding: None,
-                told_commit: Zxid(0),
+                sent_commit: Zxid(0),
             },
         );
     }
 
-    pub(crate) fn on_packet_of_learner(&mut self, from: NodeId, packet: Packet) {
+    pub(crate) fn on_packet_from_learner(&mut self, from: NodeId, packet: Packet) {
         match packet {
             Packet::FollowerInfo { accepted_epoch } | Packet::ObserverInfo { accepted_epoch } => {
                 self.on_info(from, accepted_epoch);
@@ -162,7 +162,7 @@ impl Zab {
     /// Handles `FollowerInfo` or `ObserverInfo`. A learner that has accepted a later epoch than this leader's
     /// can join only in a new epoch, so the leader steps down. The papers do not cover this case.
     fn on_info(&mut self, from: NodeId, accepted_epoch: Epoch) {
-        self.heard_epoch = self.heard_epoch.max(accepted_epoch);
+        self.highest_seen_epoch = self.highest_seen_epoch.max(accepted_epoch);
         let keeps_epoch = self.has(BenchmarkMutant::LaterEpochLockedOut);
         let Some(leading) = self.leading() else { return };
         leading.accepted.insert(from, accepted_epoch);
@@ -178,14 +178,14 @@ impl Zab {
     /// of the leader").
     fn on_ack_epoch(&mut self, from: NodeId, current_epoch: Option<Epoch>, last_zxid: Zxid) {
         let own = (self.current_epoch, self.log.last());
-        let (voter, trusting) = (self.members.contains(&from), self.is(Mutant::VotesByMyid));
+        let (voter, skips_check) = (self.members.contains(&from), self.is(Mutant::VotesByMyid));
         let Some(leading) = self.leading() else { return };
         if let Some(current_epoch) = current_epoch
             && voter
             && leading.phase == Phase::Discovery
         {
             branches::report("zab/follower-ahead-of-leader", (current_epoch, last_zxid) > own);
-            if (current_epoch, last_zxid) > own && !trusting {
+            if (current_epoch, last_zxid) > own && !skips_check {
                 self.look_for_leader();
                 return;
             }
@@ -214,12 +214,12 @@ impl Zab {
     /// Takes every step that is now enabled. Called after each packet from a learner and each disk sync.
     pub(crate) fn advance_leading(&mut self) {
         self.choose_epoch();
-        self.tell_epoch();
+        self.send_leader_info();
         self.begin_synchronization();
         self.synchronize_learners();
         self.establish();
-        self.admit_learners();
-        self.commit_what_a_quorum_has();
+        self.send_up_to_date();
+        self.advance_commit();
     }
 
     /// Chooses an epoch higher than any that a quorum has accepted (Medeiros 2012, algorithm 1, line 3).
@@ -231,7 +231,7 @@ impl Zab {
             return;
         }
         let highest = leading.accepted.values().copied().max().unwrap_or_default();
-        let epoch = highest.max(self.heard_epoch).next();
+        let epoch = highest.max(self.highest_seen_epoch).next();
         self.accept_epoch(epoch);
         if let Some(leading) = self.leading() {
             leading.epoch = Some(epoch);
@@ -239,8 +239,8 @@ impl Zab {
     }
 
     /// Once the leader's own accepted epoch is durable, counts it toward the quorum and sends `LeaderInfo`.
-    fn tell_epoch(&mut self) {
-        let (id, accepted) = (self.id, self.durable.marks().accepted_epoch);
+    fn send_leader_info(&mut self) {
+        let (id, accepted) = (self.id, self.durable.watermarks().accepted_epoch);
         let Some(leading) = self.leading() else { return };
         let Some(epoch) = leading.epoch.filter(|epoch| accepted >= *epoch) else {
             return;
@@ -264,7 +264,7 @@ impl Zab {
         if leading.phase != Phase::Discovery || !self.is_quorum(|id| leading.epoch_acked.contains(&id)) {
             return;
         }
-        self.lead_epoch(epoch);
+        self.set_current_epoch(epoch);
         self.update_vote(epoch);
         if let Some(leading) = self.leading() {
             leading.phase = Phase::Synchronization;
@@ -274,7 +274,7 @@ impl Zab {
     /// Establishes the leader and commits its history once a quorum has acknowledged `NewLeader` (DSN paper,
     /// phase 2, step l.2.2).
     fn establish(&mut self) {
-        let (id, durable, last) = (self.id, self.durable.marks(), self.log.last());
+        let (id, durable, last) = (self.id, self.durable.watermarks(), self.log.last());
         let alone = self.is(Mutant::ServesBeforeSynchronized);
         let Some(leading) = self.leading() else { return };
         if leading.phase != Phase::Synchronization {
@@ -298,19 +298,19 @@ impl Zab {
 
     /// Sends `UpToDate` to synchronized learners once the leader is established. Committed transactions are
     /// sent first, so that an observer never learns of a commit before it has the transaction.
-    fn admit_learners(&mut self) {
+    fn send_up_to_date(&mut self) {
         let committed = self.committed;
         let Some(leading) = self.leading() else { return };
         let waiting = |learner: &LearnerHandler| learner.stage == HandlerStage::HistoryAcked;
         if leading.phase != Phase::Broadcast || !leading.learners.values().any(waiting) {
             return;
         }
-        self.feed_learners();
+        self.replicate_to_learners();
         let Some(leading) = self.leading() else { return };
         for learner in leading.learners.values_mut() {
             if learner.stage == HandlerStage::HistoryAcked {
                 learner.stage = HandlerStage::UpToDate;
-                learner.told_commit = committed;
+                learner.sent_commit = committed;
                 learner.channel.send(Packet::UpToDate { zxid: committed });
             }
         }
@@ -327,7 +327,7 @@ impl Zab {
         }
         if leading.counter >= counter_max {
             // As with ZooKeeper's `XidRolloverException`, an exhausted counter forces a new epoch.
-            if self.is_mine(id) {
+            if self.is_local_request(id) {
                 self.requests.close(id);
                 self.refuse(id, Refusal::Unavailable);
             }
@@ -340,7 +340,7 @@ impl Zab {
     }
 
     /// Commits the proposals that a quorum has logged, in zxid order (DSN paper, phase 3, step l.3.2).
-    pub(crate) fn commit_what_a_quorum_has(&mut self) {
+    pub(crate) fn advance_commit(&mut self) {
         let State::Leading(leading) = &self.state else {
             return;
         };
@@ -350,7 +350,7 @@ impl Zab {
         // A quorum of followers could commit a proposal that the leader has not yet persisted. Here the
         // leader must have persisted it, so that it applies the transaction before any other server can
         // expose it.
-        let own = self.durable.marks().last;
+        let own = self.durable.watermarks().last;
         let acked = |id| match leading.learners.get(&id) {
             _ if id == self.id => own,
             Some(learner) => learner.acked,
@@ -360,14 +360,14 @@ impl Zab {
             Some(Mutant::CommitWithoutQuorum) => own,
             Some(Mutant::ObserversCounted) => {
                 let learners = leading.learners.keys().copied();
-                let everybody: Vec<_> = learners.chain([self.id]).collect();
+                let all_servers: Vec<_> = learners.chain([self.id]).collect();
                 let enough = self.majority();
-                self.quorum(&everybody).highest_reached_by(|_| enough, acked)
+                self.quorum(&all_servers).highest_reached_by(|_| enough, acked)
             }
             _ => self.quorum(&self.members).highest_reached(acked),
         };
         self.commit(zxid.min(own));
-        self.answer_syncs();
+        self.respond_to_syncs();
     }
 
     /// Pings learners, drops unresponsive ones, and steps down if there is no quorum.
@@ -380,7 +380,7 @@ impl Zab {
         }
         leading.next_ping = now.plus_micros(half_tick_us);
         leading.learners.retain(|_, learner| {
-            now.micros_since(learner.heard_at) < limit_us && !learner.channel.is_overfull()
+            now.micros_since(learner.last_contact) < limit_us && !learner.channel.is_queue_full()
         });
         for learner in leading.learners.values_mut() {
             learner.channel.send(Packet::Ping);
@@ -406,7 +406,7 @@ impl Zab {
     }
 
     /// Queues for each learner the transactions that it lacks, followed by the latest commit.
-    pub(crate) fn feed_learners(&mut self) {
+    pub(crate) fn replicate_to_learners(&mut self) {
         let (last, committed) = (self.log.last_position(), self.log.position_of(self.committed));
         let State::Leading(leading) = &mut self.state else {
             return;
@@ -426,7 +426,7 @@ impl Zab {
                     false => Packet::Inform(txn),
                 });
             }
-            learner.tell_commit(self.committed);
+            learner.send_commit(self.committed);
         }
     }
 }
@@ -441,14 +441,14 @@ impl HandlerStage {
 }
 
 impl LearnerHandler {
-    fn tell_commit(&mut self, zxid: Zxid) {
+    fn send_commit(&mut self, zxid: Zxid) {
         if self.stage != HandlerStage::UpToDate
             && let Some(zxid) = self.outstanding.take_if(|first| *first <= zxid)
         {
             self.channel.send(Packet::Commit { zxid });
         }
-        if self.stage == HandlerStage::UpToDate && self.gets_proposals && self.told_commit < zxid {
-            self.told_commit = zxid;
+        if self.stage == HandlerStage::UpToDate && self.gets_proposals && self.sent_commit < zxid {
+            self.sent_commit = zxid;
             self.channel.send(Packet::Commit { zxid });
         }
     }

@@ -14,7 +14,7 @@ use crate::state::State;
 pub(crate) struct Learner {
     pub(crate) leader: NodeId,
     pub(crate) channel: Channel,
-    pub(crate) heard_at: Time,
+    pub(crate) last_contact: Time,
     since: Time,
     pub(crate) stage: Stage,
     /// The last acknowledged proposal.
@@ -29,9 +29,9 @@ pub(crate) enum Stage {
     /// Discovery: persisting the accepted epoch. `counts` is false if the learner had already accepted it.
     AcceptingEpoch { epoch: Epoch, counts: bool },
     /// Synchronization: receiving the leader's history.
-    Synchronization(Incoming),
+    Synchronization(IncomingHistory),
     /// Synchronization: persisting that history, up to `last`.
-    TakingOver { epoch: Epoch, last: Zxid },
+    PersistingHistory { epoch: Epoch, last: Zxid },
     /// Synchronization: waiting for `UpToDate`.
     Synchronized,
     /// Broadcast: serving clients.
@@ -40,7 +40,7 @@ pub(crate) enum Stage {
 
 /// The leader's history, buffered until `NewLeader`.
 #[derive(Debug, Default)]
-pub(crate) struct Incoming {
+pub(crate) struct IncomingHistory {
     /// The zxid after which to truncate the local log, if the leader sent `Trunc`.
     keep: Option<Zxid>,
     snapshot: Option<Snapshot>,
@@ -58,7 +58,7 @@ impl Learner {
         Self {
             leader,
             channel,
-            heard_at: zab.now,
+            last_contact: zab.now,
             since: zab.now,
             stage: Stage::Discovery,
             acked: Zxid(0),
@@ -69,7 +69,9 @@ impl Learner {
     pub(crate) fn catch_up(&self) -> CatchUp {
         match &self.stage {
             Stage::Synchronization(incoming) if incoming.snapshot.is_some() => CatchUp::Snapshot,
-            Stage::Synchronization(_) | Stage::TakingOver { .. } | Stage::Synchronized => CatchUp::History,
+            Stage::Synchronization(_) | Stage::PersistingHistory { .. } | Stage::Synchronized => {
+                CatchUp::History
+            }
             Stage::Discovery | Stage::AcceptingEpoch { .. } | Stage::Broadcast => CatchUp::None,
         }
     }
@@ -88,7 +90,7 @@ impl Zab {
     }
 
     /// Sends a packet to the leader.
-    pub(crate) fn tell_leader(&mut self, packet: Packet) {
+    pub(crate) fn send_to_leader(&mut self, packet: Packet) {
         if let Some(learner) = self.learner() {
             learner.channel.send(packet);
         }
@@ -96,28 +98,28 @@ impl Zab {
 
     /// When the learner times out and returns to leader election.
     pub(crate) fn learner_deadline(&self, learner: &Learner) -> Time {
-        let mut silence = learner.heard_at.plus_micros(self.options.learner_limit_us());
+        let mut deadline = learner.last_contact.plus_micros(self.options.learner_limit_us());
         if learner.serves() {
-            return silence;
+            return deadline;
         }
         if !learner.channel.has_received() {
             // The leader may not know yet that it was elected, because its `finalizeWait` may have started
             // later.
-            silence = silence.plus_micros(2 * self.options.election_wait_us);
+            deadline = deadline.plus_micros(2 * self.options.election_wait_us);
         }
-        silence.min(learner.since.plus_micros(self.options.init_limit_us()))
+        deadline.min(learner.since.plus_micros(self.options.init_limit_us()))
     }
 
     pub(crate) fn learner_tick(&mut self) {
         let State::Learning(learner) = &self.state else {
             return;
         };
-        if self.now >= self.learner_deadline(learner) || learner.channel.is_overfull() {
+        if self.now >= self.learner_deadline(learner) || learner.channel.is_queue_full() {
             self.look_for_leader();
         }
     }
 
-    pub(crate) fn on_packet_of_leader(&mut self, packet: Packet) {
+    pub(crate) fn on_packet_from_leader(&mut self, packet: Packet) {
         match packet {
             Packet::LeaderInfo { epoch } => self.on_leader_info(epoch),
             Packet::Diff { zxid } => {
@@ -150,7 +152,7 @@ impl Zab {
                 self.append(txn);
                 self.commit(zxid);
             }
-            Packet::Ping => self.tell_leader(Packet::Ping),
+            Packet::Ping => self.send_to_leader(Packet::Ping),
             Packet::Sync { id } => self.on_synced(id),
             // Only learners send these.
             Packet::FollowerInfo { .. }
@@ -162,7 +164,7 @@ impl Zab {
         self.advance_learning();
     }
 
-    fn incoming(&mut self) -> Option<&mut Incoming> {
+    fn incoming(&mut self) -> Option<&mut IncomingHistory> {
         match &mut self.learner()?.stage {
             Stage::Synchronization(incoming) => Some(incoming),
             _ => None,
@@ -217,20 +219,20 @@ impl Zab {
     /// Adopts the buffered history (DSN paper, phase 2, step f.2.1).
     fn on_new_leader(&mut self, epoch: Epoch) {
         let Some(incoming) = self.incoming() else { return };
-        let Incoming { keep, snapshot, txns } = std::mem::take(incoming);
+        let IncomingHistory { keep, snapshot, txns } = std::mem::take(incoming);
         self.claimed_zxid = None;
         branches::report("zab/snapshot-installed", snapshot.is_some());
         if let Some(snapshot) = snapshot {
             self.restore_snapshot(snapshot);
-            self.take_over_snapshot(txns, epoch);
+            self.adopt_snapshot(txns, epoch);
         } else {
             let keep = keep.filter(|_| !self.is(Mutant::TruncIgnored));
-            self.take_over_history(keep.unwrap_or(self.log.last()), txns, epoch);
+            self.adopt_history(keep.unwrap_or(self.log.last()), txns, epoch);
         }
         self.update_vote(epoch);
         let last = self.log.last();
         if let Some(learner) = self.learner() {
-            learner.stage = Stage::TakingOver { epoch, last };
+            learner.stage = Stage::PersistingHistory { epoch, last };
         }
     }
 
@@ -242,29 +244,32 @@ impl Zab {
 
     /// Sends the acknowledgments that were waiting for a disk sync.
     pub(crate) fn advance_learning(&mut self) {
-        let (durable, last_zxid) = (self.durable.marks(), self.claimed_zxid.unwrap_or(self.log.last()));
+        let (durable, last_zxid) = (
+            self.durable.watermarks(),
+            self.claimed_zxid.unwrap_or(self.log.last()),
+        );
         if self.has(BenchmarkMutant::SnapBeforeEpoch)
             && let Some(&mut Learner {
-                stage: Stage::TakingOver { epoch, last },
+                stage: Stage::PersistingHistory { epoch, last },
                 ..
             }) = self.learner()
             && durable.last >= last
             && self.current_epoch < epoch
         {
-            self.lead_epoch(epoch);
+            self.set_current_epoch(epoch);
         }
-        let (voter, current_epoch) = (self.has_say(), self.current_epoch);
+        let (voter, current_epoch) = (self.counts_toward_quorum(), self.current_epoch);
         let is_early = self.is(Mutant::NewLeaderAckedEarly);
         let Some(learner) = self.learner() else { return };
         match learner.stage {
             Stage::AcceptingEpoch { epoch, counts } if durable.accepted_epoch >= epoch => {
-                learner.stage = Stage::Synchronization(Incoming::default());
+                learner.stage = Stage::Synchronization(IncomingHistory::default());
                 learner.channel.send(Packet::AckEpoch {
                     current_epoch: counts.then_some(current_epoch),
                     last_zxid,
                 });
             }
-            Stage::TakingOver { epoch, last }
+            Stage::PersistingHistory { epoch, last }
                 if is_early || durable.current_epoch >= epoch && durable.last >= last =>
             {
                 learner.stage = Stage::Synchronized;
@@ -285,7 +290,7 @@ impl Zab {
     }
 
     /// Whether this server's acknowledgments count toward the quorum.
-    fn has_say(&self) -> bool {
+    fn counts_toward_quorum(&self) -> bool {
         !self.is_observer() || self.is(Mutant::ObserversCounted)
     }
 }

@@ -77,8 +77,8 @@ impl Log {
     pub(crate) fn compact(&mut self, snapshot: Snapshot, keep: u64) {
         let base = snapshot.position.saturating_sub(keep);
         if let Some(zxid) = self.zxid_at(base).filter(|_| base > self.base.1) {
-            let gone = usize::try_from(base - self.base.1).unwrap_or(usize::MAX);
-            self.txns.drain(..gone.min(self.txns.len()));
+            let removed_count = usize::try_from(base - self.base.1).unwrap_or(usize::MAX);
+            self.txns.drain(..removed_count.min(self.txns.len()));
             self.base = (zxid, base);
         }
         self.snapshot = Some(snapshot);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_keeps_what_trails_it() {
+    fn compaction_retains_trailing_transactions() {
         let mut log = log();
         log.compact(snapshot(zxid(3, 2), 4), 1);
         assert_eq!((log.base(), log.base_position()), (zxid(3, 1), 3));

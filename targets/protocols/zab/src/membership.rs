@@ -22,7 +22,7 @@ impl Zab {
             members.into_iter().partition(|id| self.members.contains(id));
         let all_stay = self.members.iter().all(|id| voters.contains(id));
         let observers = sorted(observers);
-        let is_so = self.observers.ids == observers;
+        let is_current = self.observers.ids == observers;
         let id = RequestId {
             node: self.id,
             incarnation: self.incarnation,
@@ -35,7 +35,7 @@ impl Zab {
         };
         match &leading.observers_proposed {
             Some(proposed) => *proposed == observers,
-            None if is_so => true,
+            None if is_current => true,
             None => {
                 leading.observers_proposed = Some(observers.clone());
                 self.broadcast(Payload::Observers { id, observers });
@@ -45,17 +45,17 @@ impl Zab {
     }
 
     /// Applies the transaction at `zxid`, which replaces the observers.
-    pub(crate) fn take_observers(&mut self, zxid: Zxid, ids: Vec<NodeId>) {
+    pub(crate) fn apply_observers(&mut self, zxid: Zxid, ids: Vec<NodeId>) {
         self.observers = Observers { ids, since: zxid };
         let (members, observers) = (&self.members, &self.observers.ids);
         let crate::state::State::Leading(leading) = &mut self.state else {
             return;
         };
         leading.observers_proposed = None;
-        let strangers = leading
+        let removed = leading
             .learners
             .extract_if(.., |id, _| !members.contains(id) && !observers.contains(id));
-        let left: Vec<_> = strangers
+        let left: Vec<_> = removed
             .map(|(id, learner)| (id, learner.channel.connection()))
             .collect();
         for (id, connection) in left {

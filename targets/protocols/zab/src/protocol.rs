@@ -34,8 +34,8 @@ impl Protocol for Zab {
         match &self.state {
             State::Looking(looking) => looking.deadline(),
             State::Learning(learner) => {
-                let patience = self.learner_deadline(learner);
-                learner.channel.deadline().map_or(patience, |at| at.min(patience))
+                let timeout = self.learner_deadline(learner);
+                learner.channel.deadline().map_or(timeout, |at| at.min(timeout))
             }
             State::Leading(leading) => leading.deadline(),
         }
@@ -104,7 +104,7 @@ impl Protocol for Zab {
     }
 
     fn ready(&mut self) -> Ready<Message, Record> {
-        self.feed_learners();
+        self.replicate_to_learners();
         self.flush_channels();
         self.take_ready()
     }

@@ -15,13 +15,13 @@ use crate::state::State;
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
     /// Keyed by the request's sequence number.
-    open: BTreeMap<u64, (RequestId, Open)>,
+    pending: BTreeMap<u64, (RequestId, Pending)>,
     /// Reads that are waiting for a zxid to be applied, in the order in which their syncs completed.
     waiting: VecDeque<(Zxid, RequestId, Vec<u8>)>,
 }
 
 #[derive(Debug)]
-enum Open {
+enum Pending {
     Write,
     Read,
     /// A query that runs after the leader responds to the `sync`.
@@ -31,7 +31,7 @@ enum Open {
 impl Requests {
     /// Removes a completed request.
     pub(crate) fn close(&mut self, id: RequestId) {
-        self.open.remove(&id.seq);
+        self.pending.remove(&id.seq);
     }
 }
 
@@ -43,15 +43,15 @@ impl Zab {
             self.refuse(id, Refusal::Unavailable);
             return;
         }
-        let open = match payload {
-            Payload::Command { .. } => Open::Write,
+        let pending = match payload {
+            Payload::Command { .. } => Pending::Write,
             // Clients never submit an `Observers` payload.
-            Payload::Read { .. } | Payload::Observers { .. } => Open::Read,
+            Payload::Read { .. } | Payload::Observers { .. } => Pending::Read,
         };
-        self.requests.open.insert(id.seq, (id, open));
+        self.requests.pending.insert(id.seq, (id, pending));
         match &self.state {
             State::Leading(_) => self.broadcast(payload),
-            _ => self.tell_leader(Packet::Request(Request::Broadcast(payload))),
+            _ => self.send_to_leader(Packet::Request(Request::Broadcast(payload))),
         }
     }
 
@@ -65,10 +65,10 @@ impl Zab {
             ReadMode::Quorum => self.submit(Payload::Read { id, query }),
             ReadMode::Local | ReadMode::ObserverLocal => self.effect(Effect::Read { id, query }),
             ReadMode::SyncLocal => {
-                self.requests.open.insert(id.seq, (id, Open::Sync(query)));
+                self.requests.pending.insert(id.seq, (id, Pending::Sync(query)));
                 match &self.state {
                     State::Leading(_) => self.on_sync(id),
-                    _ => self.tell_leader(Packet::Request(Request::Sync { id })),
+                    _ => self.send_to_leader(Packet::Request(Request::Sync { id })),
                 }
             }
         }
@@ -87,28 +87,28 @@ impl Zab {
         if outstanding {
             leading.pending_syncs.push_back((last, id));
         } else {
-            self.answer_sync(id);
+            self.respond_to_sync(id);
         }
     }
 
     /// Responds to the syncs whose preceding proposals have committed.
-    pub(crate) fn answer_syncs(&mut self) {
+    pub(crate) fn respond_to_syncs(&mut self) {
         let committed = self.committed;
         while let Some(leading) = self.leading()
             && let Some((_, id)) = leading.pending_syncs.pop_front_if(|(zxid, _)| *zxid <= committed)
         {
-            self.answer_sync(id);
+            self.respond_to_sync(id);
         }
     }
 
     /// Responds to a `sync`, after first sending all committed transactions.
-    fn answer_sync(&mut self, id: RequestId) {
+    fn respond_to_sync(&mut self, id: RequestId) {
         if id.node == self.id {
             self.on_synced(id);
             return;
         }
         if !self.is(Mutant::SyncWithoutFlush) {
-            self.feed_learners();
+            self.replicate_to_learners();
         }
         let Some(leading) = self.leading() else { return };
         if let Some(learner) = leading.learners.get_mut(&id.node) {
@@ -119,10 +119,10 @@ impl Zab {
     /// Handles the response to a `sync`. The read runs once everything committed before the response is
     /// applied.
     pub(crate) fn on_synced(&mut self, id: RequestId) {
-        if !self.is_mine(id) {
+        if !self.is_local_request(id) {
             return;
         }
-        let Some((id, Open::Sync(query))) = self.requests.open.remove(&id.seq) else {
+        let Some((id, Pending::Sync(query))) = self.requests.pending.remove(&id.seq) else {
             return;
         };
         if self.is(Mutant::SyncWithoutFlush) {
@@ -142,12 +142,12 @@ impl Zab {
 
     /// Fails all pending requests when the leader is lost or this server steps down. The outcome of a pending
     /// write is unknown.
-    pub(crate) fn refuse_open_requests(&mut self) {
-        for (id, open) in std::mem::take(&mut self.requests.open).into_values() {
-            let refusal = match open {
-                Open::Write => Refusal::Unknown,
+    pub(crate) fn fail_pending_requests(&mut self) {
+        for (id, pending) in std::mem::take(&mut self.requests.pending).into_values() {
+            let refusal = match pending {
+                Pending::Write => Refusal::Unknown,
                 // A read has no side effects.
-                Open::Read | Open::Sync(_) => Refusal::Unavailable,
+                Pending::Read | Pending::Sync(_) => Refusal::Unavailable,
             };
             self.refuse(id, refusal);
         }

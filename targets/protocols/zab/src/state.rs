@@ -77,7 +77,7 @@ impl Zab {
             State::Looking(_) => {}
         }
         self.close_connections();
-        self.refuse_open_requests();
+        self.fail_pending_requests();
         self.election_epoch += 1;
         self.vote = self.own_vote();
         self.state = State::Looking(Looking::new(self.now));
@@ -86,13 +86,13 @@ impl Zab {
 
     /// Starts to follow the elected leader.
     pub(crate) fn follow(&mut self, leader: NodeId) {
-        assert_ne!(leader, self.id, "nobody follows itself");
+        assert_ne!(leader, self.id, "a server cannot follow itself");
         assert!(
             matches!(self.state, State::Looking(_)),
-            "only who looks for a leader finds one"
+            "only a looking server can finish an election"
         );
         let connection = Connection {
-            learner: self.next_number(),
+            learner: self.next_endpoint_id(),
             leader: None,
         };
         self.state = State::Learning(Box::new(Learner::new(self, leader, connection)));
@@ -103,7 +103,7 @@ impl Zab {
         assert!(!self.is_observer(), "an observer is never elected");
         assert!(
             matches!(self.state, State::Looking(_)),
-            "only who looks for a leader finds one"
+            "only a looking server can finish an election"
         );
         self.state = State::Leading(Box::new(Leading::new(self)));
         self.advance_leading();
@@ -133,17 +133,17 @@ impl Zab {
 
     pub(crate) fn on_frame(&mut self, from: NodeId, frame: Frame) {
         if frame.by_leader {
-            self.on_frame_of_leader(from, frame);
+            self.on_frame_from_leader(from, frame);
         } else {
-            self.on_frame_of_learner(from, frame);
+            self.on_frame_from_learner(from, frame);
         }
     }
 
-    fn on_frame_of_leader(&mut self, from: NodeId, frame: Frame) {
+    fn on_frame_from_leader(&mut self, from: NodeId, frame: Frame) {
         let now = self.now;
         let packets = match &mut self.state {
             State::Learning(learner) if learner.leader == from && learner.channel.is(frame.connection) => {
-                learner.heard_at = now;
+                learner.last_contact = now;
                 learner.channel.receive(frame, now)
             }
             _ => return self.reset(from, frame.connection, false),
@@ -151,12 +151,12 @@ impl Zab {
         for packet in packets {
             // An earlier packet may have closed the connection.
             if matches!(&self.state, State::Learning(learner) if learner.leader == from) {
-                self.on_packet_of_leader(packet);
+                self.on_packet_from_leader(packet);
             }
         }
     }
 
-    fn on_frame_of_learner(&mut self, from: NodeId, frame: Frame) {
+    fn on_frame_from_learner(&mut self, from: NodeId, frame: Frame) {
         let opens = frame.connection.leader.is_none();
         let State::Leading(leading) = &self.state else {
             // A looking server may be about to win the election, so let the learner retransmit its opening
@@ -181,12 +181,12 @@ impl Zab {
         let Some(learner) = leading.learners.get_mut(&from) else {
             return;
         };
-        learner.heard_at = now;
+        learner.last_contact = now;
         let connection = learner.channel.connection();
         for packet in learner.channel.receive(frame, now) {
             // An earlier packet may have made the leader step down.
             if self.has_connection(from, connection) {
-                self.on_packet_of_learner(from, packet);
+                self.on_packet_from_learner(from, packet);
             }
         }
     }
@@ -218,8 +218,8 @@ impl Zab {
                 self.look_for_leader();
             }
             State::Leading(leading) if !by_leader => {
-                let gone = leading.learners.get(&from);
-                if gone.is_some_and(|learner| learner.channel.connection() == connection) {
+                let learner = leading.learners.get(&from);
+                if learner.is_some_and(|learner| learner.channel.connection() == connection) {
                     leading.learners.remove(&from);
                 }
             }

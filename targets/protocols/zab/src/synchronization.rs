@@ -11,7 +11,7 @@ use crate::message::{Packet, Payload, Txn, Zxid};
 use crate::mutants::Mutant;
 
 /// The `Diff`, `Trunc` or `Snap` packets that start a synchronization.
-struct Plan {
+struct SyncPlan {
     packets: Vec<Packet>,
     /// The log position that the learner reaches with these packets.
     sent: u64,
@@ -37,7 +37,7 @@ impl Zab {
     }
 
     fn synchronize(&mut self, id: NodeId, last_zxid: Zxid) {
-        let Plan { mut packets, sent } = self.plan(last_zxid);
+        let SyncPlan { mut packets, sent } = self.plan(last_zxid);
         let last = self.log.last_position();
         let committed = self.log.position_of(self.committed);
         let Some(leading) = self.leading() else { return };
@@ -96,7 +96,7 @@ impl Zab {
     /// If the learner's last transaction is not in this log, it was never committed. The learner does have
     /// every earlier transaction of this log, because both servers have the initial history of the later of
     /// their current epochs.
-    fn plan(&self, last_zxid: Zxid) -> Plan {
+    fn plan(&self, last_zxid: Zxid) -> SyncPlan {
         if last_zxid < self.log.base() {
             return self.snap();
         }
@@ -108,17 +108,17 @@ impl Zab {
             },
             false => Packet::Trunc { zxid: common },
         };
-        Plan {
+        SyncPlan {
             packets: vec![packet],
             sent,
         }
     }
 
-    fn snap(&self) -> Plan {
+    fn snap(&self) -> SyncPlan {
         let snapshot = self
             .log
             .snapshot()
-            .expect("what is gone from the log is in a snapshot");
+            .expect("compacted transactions are in a snapshot");
         let packet = |piece: &[u8]| Packet::Snap {
             zxid: snapshot.zxid,
             position: snapshot.position,
@@ -130,7 +130,7 @@ impl Zab {
             .data
             .split_at(self.options.snapshot_piece_bytes.min(snapshot.data.len()));
         let rest = rest.chunks(self.options.snapshot_piece_bytes);
-        Plan {
+        SyncPlan {
             packets: std::iter::once(first).chain(rest).map(packet).collect(),
             sent: snapshot.position,
         }

@@ -8,8 +8,8 @@ use splitbrain_consensus::{
 };
 
 use crate::benchmark::BenchmarkMutant;
-use crate::channel::{Frame, Number};
-use crate::durable::{Durable, Marks};
+use crate::channel::{EndpointId, Frame};
+use crate::durable::{Durable, Watermarks};
 use crate::election::Looking;
 use crate::log::Log;
 use crate::membership::sorted;
@@ -35,7 +35,7 @@ pub struct Zab {
     pub(crate) accepted_epoch: Epoch,
     pub(crate) current_epoch: Epoch,
     /// The highest accepted epoch that any learner has reported.
-    pub(crate) heard_epoch: Epoch,
+    pub(crate) highest_seen_epoch: Epoch,
     pub(crate) log: Log,
     /// The last transaction that is known to be committed.
     pub(crate) committed: Zxid,
@@ -84,7 +84,7 @@ impl Zab {
             },
             accepted_epoch: Epoch(0),
             current_epoch: Epoch(0),
-            heard_epoch: Epoch(0),
+            highest_seen_epoch: Epoch(0),
             log: Log::default(),
             committed: Zxid(0),
             applied: Zxid(0),
@@ -112,7 +112,7 @@ impl Zab {
             "zab/restart-between-epochs",
             zab.accepted_epoch > zab.current_epoch,
         );
-        zab.durable.set(zab.marks());
+        zab.durable.set(zab.watermarks());
         zab.look_for_leader();
         zab
     }
@@ -140,8 +140,8 @@ impl Zab {
     }
 
     /// A summary of the persistent state as it is in memory.
-    pub(crate) fn marks(&self) -> Marks {
-        Marks {
+    pub(crate) fn watermarks(&self) -> Watermarks {
+        Watermarks {
             last: self.log.last(),
             accepted_epoch: self.accepted_epoch,
             current_epoch: self.current_epoch,
@@ -166,9 +166,9 @@ impl Zab {
     }
 
     /// Allocates this server's part of a new connection ID.
-    pub(crate) fn next_number(&mut self) -> Number {
+    pub(crate) fn next_endpoint_id(&mut self) -> EndpointId {
         self.connections += 1;
-        Number {
+        EndpointId {
             incarnation: self.incarnation,
             count: self.connections,
         }
@@ -190,12 +190,12 @@ impl Zab {
 
     /// Rejects a request from a local client.
     pub(crate) fn refuse(&mut self, id: RequestId, refusal: Refusal) {
-        debug_assert!(self.is_mine(id));
+        debug_assert!(self.is_local_request(id));
         self.effect(Effect::Refuse { id, refusal });
     }
 
     /// Whether this incarnation of this server received the request from its client.
-    pub(crate) fn is_mine(&self, id: RequestId) -> bool {
+    pub(crate) fn is_local_request(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }
 
@@ -203,7 +203,7 @@ impl Zab {
         self.out.records.push(record);
         self.out.sync = true;
         if self.is(Mutant::AckBeforeSync) {
-            self.durable.set(self.marks());
+            self.durable.set(self.watermarks());
         }
     }
 
@@ -211,7 +211,7 @@ impl Zab {
     pub(crate) fn accept_epoch(&mut self, epoch: Epoch) {
         assert!(
             epoch > self.accepted_epoch || self.is_mutated(),
-            "a promise is never taken back"
+            "the accepted epoch must increase"
         );
         self.accepted_epoch = epoch;
         self.record(Record::AcceptedEpoch(self.accepted_epoch_to_persist()));
@@ -221,7 +221,7 @@ impl Zab {
     }
 
     /// Sets the current epoch and leaves the log unchanged.
-    pub(crate) fn lead_epoch(&mut self, epoch: Epoch) {
+    pub(crate) fn set_current_epoch(&mut self, epoch: Epoch) {
         self.current_epoch = epoch;
         self.record(Record::CurrentEpoch(self.current_epoch_to_persist()));
     }
@@ -248,7 +248,7 @@ impl Zab {
 
     /// Adopts the history of the leader of `epoch`: replaces the log after `keep` with `txns` and sets the
     /// current epoch, in a single record (DSN paper, phase 2, "atomically").
-    pub(crate) fn take_over_history(&mut self, keep: Zxid, txns: Vec<Txn>, epoch: Epoch) {
+    pub(crate) fn adopt_history(&mut self, keep: Zxid, txns: Vec<Txn>, epoch: Epoch) {
         // A committed transaction is in the history of every later leader (DSN paper, "agreement"), so only a
         // mutant can delete one.
         assert!(
@@ -257,7 +257,7 @@ impl Zab {
         );
         let last = self.log.last();
         self.log.truncate(keep);
-        self.forget_deleted();
+        self.clamp_to_log();
         if self.has(BenchmarkMutant::DiffNotForwarded) {
             self.omitted = txns
                 .first()
@@ -278,8 +278,8 @@ impl Zab {
         self.record(Record::Synchronized { keep, txns, epoch });
     }
 
-    /// Like `take_over_history`, after a `Snap`. The snapshot is already installed in the log.
-    pub(crate) fn take_over_snapshot(&mut self, txns: Vec<Txn>, epoch: Epoch) {
+    /// Like `adopt_history`, after a `Snap`. The snapshot is already installed in the log.
+    pub(crate) fn adopt_snapshot(&mut self, txns: Vec<Txn>, epoch: Epoch) {
         for txn in txns {
             self.log.append(txn);
         }
@@ -295,7 +295,7 @@ impl Zab {
 
     /// Clamps the committed and applied positions to the log. Only a mutant deletes applied transactions, but
     /// the server must keep running.
-    fn forget_deleted(&mut self) {
+    fn clamp_to_log(&mut self) {
         let (last, position) = (self.log.last(), self.log.last_position());
         self.committed = self.committed.min(last);
         if self.applied_position > position {
@@ -321,7 +321,7 @@ impl Zab {
     /// Applies committed transactions and serves the reads that were waiting for them. Only locally durable
     /// transactions are applied, so a snapshot never contains one that a crash could remove from the log.
     pub(crate) fn apply_committed(&mut self) {
-        let durable = self.durable.marks().last;
+        let durable = self.durable.watermarks().last;
         let limit = match self.is(Mutant::AnswerBeforeCommit) && matches!(self.state, State::Leading(_)) {
             true => durable,
             false => self.committed.min(durable),
@@ -347,7 +347,7 @@ impl Zab {
     fn apply(&mut self, txn: Txn) {
         let version = Version(txn.zxid.0);
         let id = txn.payload.id();
-        let mine = self.is_mine(id);
+        let mine = self.is_local_request(id);
         if mine {
             self.requests.close(id);
         }
@@ -359,7 +359,7 @@ impl Zab {
             }),
             Payload::Read { query, .. } if mine => self.effect(Effect::Read { id, query }),
             Payload::Read { .. } => {}
-            Payload::Observers { observers, .. } => self.take_observers(txn.zxid, observers),
+            Payload::Observers { observers, .. } => self.apply_observers(txn.zxid, observers),
         }
     }
 
@@ -373,7 +373,7 @@ impl Zab {
     pub(crate) fn take_ready(&mut self) -> Ready<Message, Record> {
         if !self.out.records.is_empty() {
             self.out.position += 1;
-            self.durable.handed_out(self.out.position, self.marks());
+            self.durable.submitted(self.out.position, self.watermarks());
         }
         let position = self.out.position;
         std::mem::replace(&mut self.out, Ready::empty(position))

@@ -23,7 +23,7 @@ fn seen(cluster: &mut Cluster, leader: NodeId, x: u32) -> [String; 2] {
 }
 
 #[test]
-fn an_observer_that_left_is_told_nothing_until_it_is_back() {
+fn a_removed_observer_receives_nothing_until_it_is_added_again() {
     let mut cluster = ensemble();
     assert!(change_members(&mut cluster, n(3), &[1, 2, 3, 4]));
     cluster.run_ms(1_000);
@@ -37,7 +37,7 @@ fn an_observer_that_left_is_told_nothing_until_it_is_back() {
 }
 
 #[test]
-fn a_new_leader_and_a_restarted_one_know_who_left() {
+fn a_removal_survives_leader_changes_and_restarts() {
     let mut cluster = ensemble();
     change_members(&mut cluster, n(3), &[1, 2, 3, 5]);
     cluster.run_ms(1_000);
@@ -54,7 +54,7 @@ fn a_new_leader_and_a_restarted_one_know_who_left() {
 }
 
 #[test]
-fn voters_never_change_and_only_the_leader_is_obeyed() {
+fn voters_are_fixed_and_only_the_leader_accepts_changes() {
     let mut cluster = ensemble();
     assert!(
         !change_members(&mut cluster, n(3), &[1, 2, 4, 5]),

@@ -17,7 +17,7 @@ fn differ(
 }
 
 #[test]
-fn sync_without_flush_reads_what_is_stale_though_the_leader_stays() {
+fn sync_without_flush_causes_a_stale_read_without_a_leader_change() {
     let story = |cluster: &mut Cluster| {
         cluster.sync_by_hand = true;
         cluster.write(n(3), "x=1");
@@ -111,7 +111,7 @@ fn an_epoch_that_is_not_persisted_is_led_twice() {
 }
 
 #[test]
-fn votes_by_myid_elect_who_lacks_what_was_committed() {
+fn votes_by_myid_elect_a_server_that_lacks_committed_transactions() {
     for (mutant, leader) in [(None, 2), (Some(Mutant::VotesByMyid), 3)] {
         let options = Options {
             mutant,

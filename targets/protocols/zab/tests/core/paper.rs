@@ -75,7 +75,7 @@ fn phase_2_the_initial_history_is_committed_first() {
 
 /// DSN paper, phase 3: a proposal is acknowledged once it is on stable storage, and committed with a quorum.
 #[test]
-fn phase_3_a_crash_before_the_quorums_sync_may_lose_the_write_and_nobody_was_told() {
+fn phase_3_a_crash_before_a_quorum_syncs_may_lose_an_unacknowledged_write() {
     let mut cluster = settled(3, 0, None);
     cluster.sync_by_hand = true;
     let request = cluster.write(n(3), "x=1");
@@ -190,7 +190,7 @@ fn a_synced_read_sees_what_was_written_before() {
 
 /// Local reads are monotonic at each server, even across a restart and with a different quorum.
 #[test]
-fn a_restarted_server_serves_nobody_before_it_is_where_it_was() {
+fn a_restarted_server_serves_no_reads_until_it_has_caught_up() {
     let mut cluster = settled(3, 0, None);
     cluster.write(n(1), "x=1");
     cluster.run_ms(20);
