@@ -30,20 +30,24 @@ impl Quorum<'_> {
         self.highest_reached_by(majority, value)
     }
 
-    /// Like [`Self::is_reached`], but `enough` computes the quorum size, so that mutants can miscount.
-    pub fn is_reached_by(&self, enough: impl Fn(usize) -> usize, agrees: impl Fn(NodeId) -> bool) -> bool {
+    /// Like [`Self::is_reached`], but `quorum_size` computes the quorum size, so that mutants can miscount.
+    pub fn is_reached_by(
+        &self,
+        quorum_size: impl Fn(usize) -> usize,
+        agrees: impl Fn(NodeId) -> bool,
+    ) -> bool {
         self.halves()
-            .all(|half| half.iter().filter(|id| agrees(**id)).count() >= enough(half.len()))
+            .all(|half| half.iter().filter(|id| agrees(**id)).count() >= quorum_size(half.len()))
     }
 
-    /// Like [`Self::highest_reached`], but `enough` computes the quorum size.
+    /// Like [`Self::highest_reached`], but `quorum_size` computes the quorum size.
     pub fn highest_reached_by<T: Ord + Copy + Default>(
         &self,
-        enough: impl Fn(usize) -> usize,
+        quorum_size: impl Fn(usize) -> usize,
         value: impl Fn(NodeId) -> T,
     ) -> T {
         self.halves()
-            .map(|half| kth_greatest(half, enough(half.len()), &value))
+            .map(|half| kth_greatest(half, quorum_size(half.len()), &value))
             .min()
             .unwrap_or_default()
     }

@@ -17,7 +17,7 @@ pub struct TakenRequests(BTreeMap<(NodeId, Incarnation), Taken>);
 #[derive(Debug, Default)]
 struct Taken {
     /// Sequence numbers up to this one have been evicted and are rejected, because they may be duplicates.
-    forgotten: u64,
+    evicted_up_to: u64,
     seqs: BTreeSet<u64>,
 }
 
@@ -25,11 +25,11 @@ impl TakenRequests {
     /// Accepts the request, unless it is a duplicate or too old to check.
     pub fn take(&mut self, id: RequestId) -> bool {
         let taken = self.0.entry((id.node, id.incarnation)).or_default();
-        if id.seq <= taken.forgotten || !taken.seqs.insert(id.seq) {
+        if id.seq <= taken.evicted_up_to || !taken.seqs.insert(id.seq) {
             return false;
         }
         if taken.seqs.len() > REMEMBERED_MAX {
-            taken.forgotten = taken.seqs.pop_first().unwrap_or_default();
+            taken.evicted_up_to = taken.seqs.pop_first().unwrap_or_default();
         }
         true
     }
@@ -48,20 +48,20 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_taken_once_in_whatever_order_copies_arrive() {
+    fn a_request_is_accepted_once_in_any_order() {
         let mut requests = TakenRequests::default();
         assert!(requests.take(id(7)));
-        assert!(requests.take(id(5)), "overtaken, not repeated");
+        assert!(requests.take(id(5)), "reordered, not duplicated");
         assert!(!requests.take(id(7)) && !requests.take(id(5)));
     }
 
     #[test]
-    fn what_is_too_old_to_be_remembered_is_never_taken() {
+    fn evicted_requests_are_rejected() {
         let mut requests = TakenRequests::default();
         let many = 2 + REMEMBERED_MAX as u64;
         assert!((2..=many).all(|seq| requests.take(id(seq))));
-        assert!(!requests.take(id(2)), "its memory is gone, and so is its chance");
-        assert!(!requests.take(id(1)), "the same, though it never came");
+        assert!(!requests.take(id(2)), "it was evicted");
+        assert!(!requests.take(id(1)), "it precedes the evicted requests");
         assert!(requests.take(id(many + 1)));
     }
 }

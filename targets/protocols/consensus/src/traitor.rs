@@ -29,7 +29,7 @@ pub enum Lie<M> {
 /// The state of a Byzantine node's message forger.
 #[derive(Debug)]
 pub struct Traitor<M> {
-    said: VecDeque<Outgoing<M>>,
+    history: VecDeque<Outgoing<M>>,
     forged: u64,
     state: u64,
 }
@@ -39,7 +39,7 @@ impl<M: Clone + Debug> Traitor<M> {
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self {
-            said: VecDeque::new(),
+            history: VecDeque::new(),
             forged: 0,
             state: seed,
         }
@@ -61,7 +61,7 @@ impl<M: Clone + Debug> Traitor<M> {
         for (to, message) in messages {
             let lies = match core.lie(to, &message) {
                 Lie::Truth => vec![message],
-                Lie::Any => vec![self.another(to, message)],
+                Lie::Any => vec![self.maybe_replace(to, message)],
                 Lie::Instead(lies) => {
                     self.forged += u64::from(!matches!(&lies[..], [only] if is_same(only, &message)));
                     lies
@@ -73,16 +73,16 @@ impl<M: Clone + Debug> Traitor<M> {
     }
 
     /// Occasionally replaces `message` with an earlier one, which may have been addressed to another node.
-    fn another(&mut self, to: NodeId, message: M) -> M {
-        self.said.push_back((to, message.clone()));
-        if self.said.len() > REMEMBERED_MAX {
-            self.said.pop_front();
+    fn maybe_replace(&mut self, to: NodeId, message: M) -> M {
+        self.history.push_back((to, message.clone()));
+        if self.history.len() > REMEMBERED_MAX {
+            self.history.pop_front();
         }
-        if !self.draw().is_multiple_of(FORGED_ONE_IN) {
+        if !self.next_random().is_multiple_of(FORGED_ONE_IN) {
             return message;
         }
-        let place = self.draw() % self.said.len() as u64;
-        let (_, lie) = &self.said[place as usize];
+        let index = self.next_random() % self.history.len() as u64;
+        let (_, lie) = &self.history[index as usize];
         if is_same(lie, &message) {
             return message;
         }
@@ -91,7 +91,7 @@ impl<M: Clone + Debug> Traitor<M> {
     }
 
     /// The next pseudorandom number (SplitMix64).
-    fn draw(&mut self) -> u64 {
+    fn next_random(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mixed = (self.state ^ (self.state >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         (mixed ^ (mixed >> 27)) >> 8
@@ -101,10 +101,10 @@ impl<M: Clone + Debug> Traitor<M> {
 /// Whether two messages are equal. Messages need not implement `PartialEq`, so this hashes their `Debug`
 /// output.
 fn is_same(one: &impl Debug, other: &impl Debug) -> bool {
-    told(one) == told(other)
+    debug_hash(one) == debug_hash(other)
 }
 
-fn told(message: &impl Debug) -> u64 {
+fn debug_hash(message: &impl Debug) -> u64 {
     struct Hashed(FxHasher);
     impl fmt::Write for Hashed {
         fn write_str(&mut self, text: &str) -> fmt::Result {

@@ -67,9 +67,9 @@ pub trait Clients<M> {
         Next::AfterAPause
     }
     /// Whether a thread meets the liveness condition, given its number of responses since healing.
-    fn is_served(&self, thread: usize, answers_after_healing: u32) -> bool {
+    fn is_served(&self, thread: usize, responses_after_healing: u32) -> bool {
         let _ = thread;
-        answers_after_healing >= ANSWERS_AFTER_HEALING
+        responses_after_healing >= ANSWERS_AFTER_HEALING
     }
     /// Describes the liveness condition, for error messages.
     fn needs(&self) -> String {

@@ -8,17 +8,17 @@ const MILLION: u64 = 1_000_000;
 pub(super) struct Clock {
     /// A reference virtual time, and the clock's reading at that time.
     since_us: u64,
-    shown: Time,
+    reading: Time,
     /// Local microseconds per million virtual microseconds since then.
     rate_ppm: u64,
 }
 
 impl Clock {
-    /// A clock that reads `shown` at virtual time 0.
-    pub(super) fn new(shown: Time, rate_ppm: u64) -> Self {
+    /// A clock that reads `reading` at virtual time 0.
+    pub(super) fn new(reading: Time, rate_ppm: u64) -> Self {
         Self {
             since_us: 0,
-            shown,
+            reading,
             rate_ppm,
         }
     }
@@ -27,20 +27,20 @@ impl Clock {
     pub(super) fn set_rate(&mut self, now_us: u64, rate_ppm: u64) {
         *self = Self {
             since_us: now_us,
-            shown: self.local(now_us),
+            reading: self.local(now_us),
             rate_ppm,
         };
     }
 
     /// The clock's reading at virtual time `now_us`.
     pub(super) fn local(self, now_us: u64) -> Time {
-        self.shown
+        self.reading
             .plus_micros(scale(now_us - self.since_us, self.rate_ppm, MILLION))
     }
 
     /// The first virtual time, no earlier than the last rate change, at which the clock has reached `local`.
     pub(super) fn global(self, local: Time) -> u64 {
-        let mut now = self.since_us + scale(local.micros_since(self.shown), MILLION, self.rate_ppm);
+        let mut now = self.since_us + scale(local.micros_since(self.reading), MILLION, self.rate_ppm);
         while self.local(now) < local {
             now += 1;
         }
@@ -60,10 +60,10 @@ mod tests {
     proptest! {
         #[test]
         fn a_deadline_has_passed_when_its_wake_up_comes(
-            shown in 0..1_u64 << 40, rate_ppm in 500_000..2_000_000_u64, at in 0..1_u64 << 40,
+            reading in 0..1_u64 << 40, rate_ppm in 500_000..2_000_000_u64, at in 0..1_u64 << 40,
         ) {
-            let clock = Clock::new(Time(shown), rate_ppm);
-            let deadline = Time(shown + at);
+            let clock = Clock::new(Time(reading), rate_ppm);
+            let deadline = Time(reading + at);
             let wake = clock.global(deadline);
             prop_assert!(clock.local(wake) >= deadline);
             prop_assert!(wake == 0 || clock.local(wake - 1) < deadline);

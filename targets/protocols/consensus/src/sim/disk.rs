@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::sim::luck::Draws;
+use crate::sim::random::StreamRng;
 
 /// A batch of records that is being written.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ struct Write<R> {
 #[derive(Debug)]
 pub(super) struct Disk<R> {
     durable: Vec<R>,
-    on_their_way: VecDeque<Write<R>>,
+    in_flight: VecDeque<Write<R>>,
     /// When the last pending write will be synced, in virtual microseconds.
     busy_until_us: u64,
 }
@@ -24,7 +24,7 @@ impl<R: Clone> Disk<R> {
     pub(super) fn new() -> Self {
         Self {
             durable: Vec::new(),
-            on_their_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             busy_until_us: 0,
         }
     }
@@ -38,7 +38,7 @@ impl<R: Clone> Disk<R> {
         records: Vec<R>,
         replace: bool,
     ) -> u64 {
-        self.on_their_way.push_back(Write {
+        self.in_flight.push_back(Write {
             position,
             records,
             replace,
@@ -49,7 +49,7 @@ impl<R: Clone> Disk<R> {
 
     /// Everything up to `position` is synced.
     pub(super) fn synced(&mut self, position: u64) {
-        while let Some(write) = self.on_their_way.pop_front_if(|write| write.position <= position) {
+        while let Some(write) = self.in_flight.pop_front_if(|write| write.position <= position) {
             if write.replace {
                 self.durable.clear();
             }
@@ -59,12 +59,12 @@ impl<R: Clone> Disk<R> {
 
     /// Simulates a power failure. A random prefix of the pending writes survives. Replacing the entire log is
     /// atomic.
-    pub(super) fn crash(&mut self, luck: &mut Draws<'_>, now_us: u64) {
-        let mut reached = match self.on_their_way.len() {
+    pub(super) fn crash(&mut self, random: &mut StreamRng<'_>, now_us: u64) {
+        let mut reached = match self.in_flight.len() {
             0 => 0,
-            writes => luck.next_u32() as usize % (writes + 1),
+            writes => random.next_u32() as usize % (writes + 1),
         };
-        while let Some(write) = self.on_their_way.pop_front() {
+        while let Some(write) = self.in_flight.pop_front() {
             if reached > 0 {
                 reached -= 1;
                 if write.replace {
@@ -74,13 +74,13 @@ impl<R: Clone> Disk<R> {
             } else {
                 // The interrupted write. Recovery drops a torn record, so a prefix of its records survives.
                 if !write.replace {
-                    let whole = luck.next_u32() as usize % (write.records.len() + 1);
-                    self.durable.extend(write.records.into_iter().take(whole));
+                    let intact = random.next_u32() as usize % (write.records.len() + 1);
+                    self.durable.extend(write.records.into_iter().take(intact));
                 }
                 break;
             }
         }
-        self.on_their_way.clear();
+        self.in_flight.clear();
         self.busy_until_us = now_us;
     }
 
@@ -98,7 +98,7 @@ mod tests {
 
     fn crash<R: Clone>(disk: &mut Disk<R>, seed: u64) {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
-        disk.crash(&mut Draws::Drawn { rng, tape: None }, 5);
+        disk.crash(&mut StreamRng::Generated { rng, tape: None }, 5);
     }
 
     #[test]

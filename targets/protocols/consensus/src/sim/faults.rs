@@ -160,7 +160,7 @@ impl Nemesis {
 /// The faults of one run that elections and membership changes trigger. They cannot be scheduled by time,
 /// because those events are unpredictable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Temper {
+pub(super) struct Triggers {
     /// The fault that follows about half of the elections.
     pub(super) ambush: Option<FaultKind>,
     /// Whether about half of the leaders that start a membership change are isolated.
@@ -169,8 +169,8 @@ pub(super) struct Temper {
     pub(super) slow_leaders: bool,
 }
 
-impl Temper {
-    pub(super) fn draw(rng: &mut ChaCha8Rng, nemesis: &[Nemesis]) -> Self {
+impl Triggers {
+    pub(super) fn generate(rng: &mut ChaCha8Rng, nemesis: &[Nemesis]) -> Self {
         let ambushes: Vec<_> = nemesis
             .iter()
             .flat_map(|family| family.ambushes())
@@ -196,7 +196,7 @@ impl Temper {
 /// then occurs alone and in quick succession with itself and every other ("swarm testing", Groce et al.,
 /// ISSTA 2012).
 pub(super) fn plan_faults(rng: &mut ChaCha8Rng, safety_us: u64, nemesis: &[Nemesis]) -> Vec<PlannedFault> {
-    const FAVOURED_MAX: usize = 5;
+    const KINDS_MAX: usize = 5;
     const GAPS_US: [u64; 4] = [100_000, 400_000, 1_000_000, 2_500_000];
     const LENGTHS_US: [u64; 4] = [20_000, 200_000, 600_000, 2_000_000];
     let mut pick = |count: usize| rng.next_u32() as usize % count;
@@ -208,8 +208,8 @@ pub(super) fn plan_faults(rng: &mut ChaCha8Rng, safety_us: u64, nemesis: &[Nemes
     if kinds.is_empty() {
         return Vec::new();
     }
-    let favoured = 1 + pick(FAVOURED_MAX.min(kinds.len()));
-    for place in 0..favoured {
+    let kind_count = 1 + pick(KINDS_MAX.min(kinds.len()));
+    for place in 0..kind_count {
         let other = place + pick(kinds.len() - place);
         kinds.swap(place, other);
     }
@@ -217,7 +217,7 @@ pub(super) fn plan_faults(rng: &mut ChaCha8Rng, safety_us: u64, nemesis: &[Nemes
     let mut faults = Vec::new();
     let mut at_us = 500_000;
     while at_us < safety_us {
-        let kind = kinds[pick(favoured)];
+        let kind = kinds[pick(kind_count)];
         let length_us = LENGTHS_US[pick(LENGTHS_US.len())];
         let lasts_us = 1_000 + pick(length_us as usize) as u64;
         faults.push(PlannedFault {
@@ -283,7 +283,7 @@ pub(super) fn cut_pairs(
     let pairs = pairs
         .filter(|(from, to)| from != to && drops(*from, *to))
         .collect();
-    let about = match kind {
+    let targets = match kind {
         FaultKind::IsolateOne | FaultKind::IsolateLeader | FaultKind::MuteOne | FaultKind::DeafLeader => {
             vec![one]
         }
@@ -294,7 +294,7 @@ pub(super) fn cut_pairs(
         FaultKind::Halves | FaultKind::Bridge | FaultKind::OneWay => shuffled[..half].to_vec(),
         _ => shuffled.to_vec(),
     };
-    (about, pairs)
+    (targets, pairs)
 }
 
 #[cfg(test)]
@@ -307,22 +307,25 @@ mod tests {
     }
 
     #[test]
-    fn in_a_ring_everyone_hears_a_majority() {
+    fn in_a_ring_every_node_receives_from_a_majority() {
         for n in 3..=9 {
             let mut seen = std::collections::BTreeSet::new();
             let (_, pairs) = cut_pairs(FaultKind::MajoritiesRing, &ids(n), None);
             for to in ids(n) {
-                let hears = |from: &NodeId| !pairs.contains(&(*from, to));
-                let heard: Vec<_> = ids(n).into_iter().filter(hears).collect();
-                assert!(heard.contains(&to));
-                assert_eq!(heard.len(), crate::quorum::majority(n.into()), "{to} of {n}");
-                assert!(seen.insert(heard), "no two hear the same majority");
+                let is_reachable = |from: &NodeId| !pairs.contains(&(*from, to));
+                let senders: Vec<_> = ids(n).into_iter().filter(is_reachable).collect();
+                assert!(senders.contains(&to));
+                assert_eq!(senders.len(), crate::quorum::majority(n.into()), "{to} of {n}");
+                assert!(
+                    seen.insert(senders),
+                    "no two nodes receive from the same majority"
+                );
             }
         }
     }
 
     #[test]
-    fn a_bridge_joins_two_halves_that_do_not_hear_each_other() {
+    fn a_bridge_joins_two_partitioned_halves() {
         let (_, pairs) = cut_pairs(FaultKind::Bridge, &ids(5), None);
         assert!(
             pairs
@@ -334,9 +337,9 @@ mod tests {
     }
 
     #[test]
-    fn rivals_do_not_hear_each_other_and_everybody_else_hears_both() {
-        let (about, pairs) = cut_pairs(FaultKind::Rivals, &ids(5), Some(NodeId(2)));
-        assert_eq!(about, [NodeId(2), NodeId(1), NodeId(3)]);
+    fn rivals_are_partitioned_only_from_each_other_and_the_leader() {
+        let (targets, pairs) = cut_pairs(FaultKind::Rivals, &ids(5), Some(NodeId(2)));
+        assert_eq!(targets, [NodeId(2), NodeId(1), NodeId(3)]);
         let cut = |from, to| pairs.contains(&(NodeId(from), NodeId(to)));
         assert!(cut(2, 4) && cut(4, 2) && cut(1, 3) && cut(3, 1));
         assert!(!cut(4, 1) && !cut(3, 4) && !cut(4, 5));
@@ -344,14 +347,14 @@ mod tests {
 
     #[test]
     fn one_way_is_one_way() {
-        let (about, pairs) = cut_pairs(FaultKind::MuteOne, &ids(3), None);
-        assert_eq!(about, [NodeId(1)]);
+        let (targets, pairs) = cut_pairs(FaultKind::MuteOne, &ids(3), None);
+        assert_eq!(targets, [NodeId(1)]);
         assert_eq!(pairs, [(NodeId(1), NodeId(2)), (NodeId(1), NodeId(3))]);
-        let (about, pairs) = cut_pairs(FaultKind::DeafLeader, &ids(3), Some(NodeId(2)));
-        assert_eq!(about, [NodeId(2)]);
+        let (targets, pairs) = cut_pairs(FaultKind::DeafLeader, &ids(3), Some(NodeId(2)));
+        assert_eq!(targets, [NodeId(2)]);
         assert_eq!(pairs, [(NodeId(1), NodeId(2)), (NodeId(3), NodeId(2))]);
-        let (about, pairs) = cut_pairs(FaultKind::OneWay, &ids(3), None);
-        assert_eq!(about, [NodeId(1)]);
+        let (targets, pairs) = cut_pairs(FaultKind::OneWay, &ids(3), None);
+        assert_eq!(targets, [NodeId(1)]);
         assert_eq!(pairs, [(NodeId(1), NodeId(2)), (NodeId(1), NodeId(3))]);
     }
 

@@ -3,9 +3,9 @@
 use crate::sim::clients::{ClientOutcome, ClientRequest, Clients};
 use crate::sim::faults::FaultKind;
 use crate::sim::invariants::Broken;
-use crate::sim::luck::Matter;
-use crate::sim::node::{Life, Node};
-use crate::sim::world::{Administration, Event, Input, Led, Simulated, World};
+use crate::sim::node::{Node, Process};
+use crate::sim::random::StreamId;
+use crate::sim::world::{AdminRequest, Event, Input, Led, Simulated, World};
 use crate::{Effect, Incarnation, NodeId, Ready, Refusal, RequestId, Setup, StateMachine};
 
 /// How often an input is batched with the next one before the core's output is collected, and the maximum
@@ -41,10 +41,10 @@ where
             );
             return Ok(());
         }
-        if self.node(to).life.is_none() {
+        if self.node(to).process.is_none() {
             return Ok(());
         }
-        self.sights.hear(to, &message, sent_in);
+        self.observations.on_message(to, &message, sent_in);
         self.trace
             .line(self.now_us, format_args!("{from} -> {to} {message:?}"));
         self.step(to, Input::Receive(from, message))
@@ -57,8 +57,8 @@ where
             return Ok(());
         }
         // A wake-up from an earlier incarnation, or one that an earlier wake-up has superseded.
-        match &mut self.node(node).life {
-            Some(life) if life.wake_at_us <= now_us => life.wake_at_us = u64::MAX,
+        match &mut self.node(node).process {
+            Some(process) if process.wake_at_us <= now_us => process.wake_at_us = u64::MAX,
             _ => return Ok(()),
         }
         self.step(node, Input::Tick)
@@ -70,7 +70,7 @@ where
         incarnation: Incarnation,
         position: u64,
     ) -> Result<(), Broken> {
-        if self.node(node).incarnation != incarnation || self.node(node).life.is_none() {
+        if self.node(node).incarnation != incarnation || self.node(node).process.is_none() {
             return Ok(());
         }
         // The disk keeps working while the process is paused. The process is notified when it resumes.
@@ -86,12 +86,12 @@ where
             );
             return Ok(());
         }
-        let Some(life) = &mut self.node(node).life else {
+        let Some(process) = &mut self.node(node).process else {
             return Ok(());
         };
-        life.persisted = life.persisted.max(position);
+        process.persisted = process.persisted.max(position);
         let mut released = Vec::new();
-        while let Some((_, messages)) = life.held.pop_front_if(|(held, _)| *held <= position) {
+        while let Some((_, messages)) = process.held.pop_front_if(|(held, _)| *held <= position) {
             released.extend(messages);
         }
         self.send_all(node, released);
@@ -110,13 +110,13 @@ where
 
     /// Starts a new incarnation of a node from the contents of its disk.
     pub(super) fn restart(&mut self, id: NodeId) -> Result<(), Broken> {
-        let (now_us, seed) = (self.now_us, self.luck.of(Matter::Lives(id)).next_u64());
+        let (now_us, seed) = (self.now_us, self.random.of(StreamId::Incarnations(id)).next_u64());
         let members = (1..=self.config.nodes).map(NodeId).collect();
         let observers = (self.config.nodes + 1..=self.config.nodes_in_all()).map(NodeId);
         let observers = observers.collect();
-        let (options, machine) = (self.options.clone(), self.blank.clone());
+        let (options, machine) = (self.options.clone(), self.initial_state.clone());
         let node = self.node(id);
-        if node.life.is_some() {
+        if node.process.is_some() {
             return Ok(());
         }
         node.incarnation = Incarnation(node.incarnation.0 + 1);
@@ -133,7 +133,7 @@ where
         let core = P::start(setup, records, local);
         self.in_core = false;
         let node = self.node(id);
-        node.life = Some(Life {
+        node.process = Some(Process {
             core,
             machine,
             held: Default::default(),
@@ -151,13 +151,15 @@ where
     pub(super) fn crash(&mut self, id: NodeId) {
         let now_us = self.now_us;
         let node = &mut self.nodes[usize::from(id.0) - 1];
-        let Some(life) = node.life.take() else { return };
-        node.disk.crash(&mut self.luck.of(Matter::Disk(id)), now_us);
+        let Some(process) = node.process.take() else {
+            return;
+        };
+        node.disk.crash(&mut self.random.of(StreamId::Disk(id)), now_us);
         node.paused_until_us = 0;
         self.invariants.crashed(id);
-        self.sights.crashed(id);
+        self.observations.crashed(id);
         self.trace.line(now_us, format_args!("{id} crashes"));
-        for thread in life.pending.into_values() {
+        for thread in process.pending.into_values() {
             self.complete(thread, ClientOutcome::Refused(Refusal::Unknown));
         }
     }
@@ -167,9 +169,11 @@ where
         let now_us = self.now_us;
         let node = &mut self.nodes[usize::from(id.0) - 1];
         let (local, incarnation) = (node.clock.local(now_us), node.incarnation);
-        let Some(life) = &mut node.life else { return Ok(()) };
+        let Some(process) = &mut node.process else {
+            return Ok(());
+        };
         self.in_core = true;
-        life.core.tick(local);
+        process.core.tick(local);
         let request = |seq| RequestId {
             node: id,
             incarnation,
@@ -177,59 +181,61 @@ where
         };
         match input {
             Input::Tick => {}
-            Input::Receive(from, message) => life.core.receive(from, message),
-            Input::Persisted(position) => life.core.persisted(position),
-            Input::Request(seq, ClientRequest::Write(command)) => life.core.propose(request(seq), command),
+            Input::Receive(from, message) => process.core.receive(from, message),
+            Input::Persisted(position) => process.core.persisted(position),
+            Input::Request(seq, ClientRequest::Write(command)) => process.core.propose(request(seq), command),
             Input::Request(seq, ClientRequest::Read { mode, query }) => {
-                life.core.read(request(seq), mode, query);
+                process.core.read(request(seq), mode, query);
             }
-            Input::Admin(Administration::ChangeMembers(members)) => {
-                life.core.change_members(members);
+            Input::Admin(AdminRequest::ChangeMembers(members)) => {
+                process.core.change_members(members);
             }
-            Input::Admin(Administration::Transfer(to)) => {
-                life.core.transfer_leadership(to);
+            Input::Admin(AdminRequest::Transfer(to)) => {
+                process.core.transfer_leadership(to);
             }
         }
         self.in_core = false;
-        self.invariants.stepped(id, incarnation, &life.core)?;
+        self.invariants.stepped(id, incarnation, &process.core)?;
         // A real host processes inputs in batches, so sometimes let more arrive before collecting the output.
-        let mut luck = self.luck.of(Matter::Batches(id));
-        if luck.next_u32().is_multiple_of(BATCHED_ONE_IN) {
-            let soon_us = self.now_us + 1 + luck.next_u64() % BATCH_WITHIN_US;
-            life.wake_at_us = life.wake_at_us.min(soon_us);
+        let mut random = self.random.of(StreamId::Batches(id));
+        if random.next_u32().is_multiple_of(BATCHED_ONE_IN) {
+            let soon_us = self.now_us + 1 + random.next_u64() % BATCH_WITHIN_US;
+            process.wake_at_us = process.wake_at_us.min(soon_us);
             self.queue.put(soon_us, Event::Wake { node: id });
             return Ok(());
         }
         loop {
-            let Some(life) = &mut self.nodes[usize::from(id.0) - 1].life else {
+            let Some(process) = &mut self.nodes[usize::from(id.0) - 1].process else {
                 return Ok(());
             };
             self.in_core = true;
-            let ready = life.core.ready();
+            let ready = process.core.ready();
             self.in_core = false;
             if ready.is_empty() {
                 break;
             }
             self.handle(id, ready)?;
         }
-        if let Some(life) = &self.nodes[usize::from(id.0) - 1].life {
-            self.invariants.stepped(id, incarnation, &life.core)?;
+        if let Some(process) = &self.nodes[usize::from(id.0) - 1].process {
+            self.invariants.stepped(id, incarnation, &process.core)?;
         }
-        self.look_at(id)
+        self.after_step(id)
     }
 
     /// Schedules the node's next wake-up, and triggers any fault that is waiting for an election or a vote.
-    pub(super) fn look_at(&mut self, id: NodeId) -> Result<(), Broken> {
+    pub(super) fn after_step(&mut self, id: NodeId) -> Result<(), Broken> {
         let node = &mut self.nodes[usize::from(id.0) - 1];
-        let Some(life) = &mut node.life else { return Ok(()) };
-        let wake_at_us = node.clock.global(life.core.deadline()).max(self.now_us + 1);
-        if wake_at_us < life.wake_at_us {
-            life.wake_at_us = wake_at_us;
+        let Some(process) = &mut node.process else {
+            return Ok(());
+        };
+        let wake_at_us = node.clock.global(process.core.deadline()).max(self.now_us + 1);
+        if wake_at_us < process.wake_at_us {
+            process.wake_at_us = wake_at_us;
             self.queue.put(wake_at_us, Event::Wake { node: id });
         }
-        let (status, promise) = (life.core.status(), life.core.promise());
-        self.sights.look(id, &status, &life.core);
-        let promised_before = std::mem::replace(&mut life.promised, promise.term);
+        let (status, promise) = (process.core.status(), process.core.promise());
+        self.observations.on_step(id, &status, &process.core);
+        let promised_before = std::mem::replace(&mut process.promised, promise.term);
         if status.leader == Some(id) && status.term > self.highest_term_led {
             self.highest_term_led = status.term;
             self.stats.elections += 1;
@@ -238,15 +244,15 @@ where
                 node: id,
                 term: status.term,
             });
-            self.spring(
+            self.trigger(
                 |kind| matches!(kind, FaultKind::IsolateNewLeader | FaultKind::CrashNewLeader),
                 id,
             );
-            if self.temper.slow_leaders {
+            if self.triggers.slow_leaders {
                 self.slow_down(id)?;
             }
         } else if promise.to_another && promise.term > promised_before {
-            self.spring(|kind| kind == FaultKind::BlinkVoter, id);
+            self.trigger(|kind| kind == FaultKind::BlinkVoter, id);
         }
         Ok(())
     }
@@ -254,7 +260,7 @@ where
     fn handle(&mut self, id: NodeId, ready: Ready<P::Message, P::Record>) -> Result<(), Broken> {
         self.send_all(id, ready.messages);
         if !ready.records.is_empty() {
-            let takes_us = 50 + self.luck.of(Matter::Disk(id)).next_u64() % self.sync_us_max;
+            let takes_us = 50 + self.random.of(StreamId::Disk(id)).next_u64() % self.sync_us_max;
             let (now_us, position) = (self.now_us, ready.position);
             let node = self.node(id);
             let incarnation = node.incarnation;
@@ -271,34 +277,34 @@ where
             );
         }
         if !ready.messages_after.is_empty() {
-            let Some(life) = &mut self.node(id).life else {
+            let Some(process) = &mut self.node(id).process else {
                 return Ok(());
             };
-            if life.persisted >= ready.position {
+            if process.persisted >= ready.position {
                 self.send_all(id, ready.messages_after);
             } else {
-                life.held.push_back((ready.position, ready.messages_after));
+                process.held.push_back((ready.position, ready.messages_after));
             }
         }
         ready
             .effects
             .into_iter()
-            .try_for_each(|effect| self.take_effect(id, effect))
+            .try_for_each(|effect| self.execute_effect(id, effect))
     }
 
     fn send_all(&mut self, from: NodeId, mut messages: Vec<(NodeId, P::Message)>) {
         let now_us = self.now_us;
         let node = &mut self.nodes[usize::from(from.0) - 1];
-        if let Some(life) = node.life.as_mut().filter(|_| node.lies_until_us > now_us) {
+        if let Some(process) = node.process.as_mut().filter(|_| node.byzantine_until_us > now_us) {
             self.in_core = true;
-            messages = node.traitor.forge(&mut life.core, messages);
+            messages = node.traitor.forge(&mut process.core, messages);
             self.in_core = false;
         }
-        let life = node.life.as_ref().filter(|_| self.sights.are_wanted());
-        let sent_in = life.map_or(0, |life| life.core.status().term);
+        let process = node.process.as_ref().filter(|_| self.observations.is_enabled());
+        let sent_in = process.map_or(0, |process| process.core.status().term);
         for (to, message) in messages {
-            let mut luck = self.luck.of(Matter::Link(from, to));
-            let [first, second] = self.network.arrivals(from, &mut luck, self.now_us);
+            let mut random = self.random.of(StreamId::Link(from, to));
+            let [first, second] = self.network.arrivals(from, &mut random, self.now_us);
             let deliver = |message| Event::Deliver {
                 from,
                 to,
@@ -314,15 +320,16 @@ where
         }
     }
 
-    fn take_effect(&mut self, id: NodeId, effect: Effect) -> Result<(), Broken> {
-        let Some(life) = &mut self.nodes[usize::from(id.0) - 1].life else {
+    fn execute_effect(&mut self, id: NodeId, effect: Effect) -> Result<(), Broken> {
+        let Some(process) = &mut self.nodes[usize::from(id.0) - 1].process else {
             return Ok(());
         };
-        let term = life.core.status().term;
+        let term = process.core.status().term;
         match effect {
             Effect::Restore { snapshot, version } => {
                 self.invariants.restored(id, version, &snapshot)?;
-                life.machine
+                process
+                    .machine
                     .restore(&snapshot)
                     .expect("a snapshot of this service");
             }
@@ -331,14 +338,14 @@ where
                 origin,
                 command,
             } => {
-                let result = life.machine.apply(version, &command);
+                let result = process.machine.apply(version, &command);
                 self.invariants.applied(id, version, &command)?;
                 if let Some(request) = origin.filter(|_| P::TAKES_RESULTS) {
                     self.in_core = true;
-                    life.core.read_result(request, result);
+                    process.core.read_result(request, result);
                     self.in_core = false;
                 } else if let Some(request) = origin {
-                    self.answer(
+                    self.respond(
                         id,
                         request,
                         ClientOutcome::Result {
@@ -350,9 +357,9 @@ where
                 }
             }
             Effect::Read { id: request, query } => {
-                let result = life.machine.query(&query);
+                let result = process.machine.query(&query);
                 if request.node == id && !P::TAKES_RESULTS {
-                    self.answer(
+                    self.respond(
                         id,
                         request,
                         ClientOutcome::Result {
@@ -363,7 +370,7 @@ where
                     );
                 } else {
                     self.in_core = true;
-                    life.core.read_result(request, result);
+                    process.core.read_result(request, result);
                     self.in_core = false;
                 }
             }
@@ -373,7 +380,7 @@ where
                 served_by,
                 term,
             } => {
-                self.answer(
+                self.respond(
                     id,
                     request,
                     ClientOutcome::Result {
@@ -384,27 +391,27 @@ where
                 );
             }
             Effect::Refuse { id: request, refusal } => {
-                self.answer(id, request, ClientOutcome::Refused(refusal));
+                self.respond(id, request, ClientOutcome::Refused(refusal));
             }
             Effect::TakeSnapshot { version } => {
-                let snapshot = life.machine.snapshot();
+                let snapshot = process.machine.snapshot();
                 self.invariants.snapshot_taken(id, version, &snapshot)?;
                 self.in_core = true;
-                life.core.snapshot_taken(version, snapshot);
+                process.core.snapshot_taken(version, snapshot);
                 self.in_core = false;
             }
         }
         Ok(())
     }
 
-    fn answer(&mut self, id: NodeId, request: RequestId, outcome: ClientOutcome) {
+    fn respond(&mut self, id: NodeId, request: RequestId, outcome: ClientOutcome) {
         let node = self.node(id);
         assert_eq!(
             request.incarnation, node.incarnation,
-            "answers are for requests of this life"
+            "a response must be for a request of the current incarnation"
         );
-        let Some(life) = &mut node.life else { return };
-        if let Some(thread) = life.pending.remove(&request.seq) {
+        let Some(process) = &mut node.process else { return };
+        if let Some(thread) = process.pending.remove(&request.seq) {
             self.complete(thread, outcome);
         }
     }

@@ -10,30 +10,30 @@
 //!
 //! The caller supplies the [`Clients`], generates their requests and checks their history.
 
-mod begin;
 mod clients;
 mod clock;
 mod config;
 mod disk;
 mod faults;
 mod host;
+mod initial;
+mod inject;
 pub mod invariants;
-mod luck;
 mod network;
 mod node;
+mod observations;
 mod queue;
+mod random;
 mod script;
 mod serve;
-mod sights;
-mod strike;
 mod trace;
 mod world;
 
-pub use begin::features;
 pub use clients::{ANSWERS_AFTER_HEALING, ClientOutcome, ClientRequest, Clients, Next};
 pub use config::SimConfig;
 pub use faults::{FaultKind, FaultRecord, Nemesis, PlannedFault};
-pub use luck::{Chance, Tape};
+pub use initial::features;
 pub use network::NetworkConditions;
+pub use random::{Chance, Tape};
 pub use script::{Blow, ClockStart, Script, Struck};
 pub use world::{Failure, Led, Outcome, Simulated, Stats, play, simulate};

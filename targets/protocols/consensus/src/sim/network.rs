@@ -4,7 +4,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
 use crate::NodeId;
-use crate::sim::luck::Draws;
+use crate::sim::random::StreamRng;
 
 /// The network's delays and fault rates. Probabilities are in parts per million, and times in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl NetworkConditions {
     }
 
     /// Generates the conditions of one run, from nearly healthy to severely degraded.
-    pub(super) fn draw(rng: &mut ChaCha8Rng) -> Self {
+    pub(super) fn generate(rng: &mut ChaCha8Rng) -> Self {
         let mut pick = |choices: &[u32]| choices[rng.next_u32() as usize % choices.len()];
         Self {
             delay_us_min: 100,
@@ -80,10 +80,10 @@ impl Network {
     }
 
     /// The arrival times of the zero, one or two copies of a message that `from` sends now.
-    pub(super) fn arrivals(&self, from: NodeId, luck: &mut Draws<'_>, now_us: u64) -> [Option<u64>; 2] {
+    pub(super) fn arrivals(&self, from: NodeId, random: &mut StreamRng<'_>, now_us: u64) -> [Option<u64>; 2] {
         let now_us = now_us.max(self.held_until_us[usize::from(from.0) - 1]);
         let conditions = &self.conditions;
-        let mut chance = |ppm: u32| ppm > 0 && luck.next_u32() % 1_000_000 < ppm;
+        let mut chance = |ppm: u32| ppm > 0 && random.next_u32() % 1_000_000 < ppm;
         if chance(conditions.loss_ppm) {
             return [None, None];
         }
@@ -91,7 +91,7 @@ impl Network {
         let straggles = chance(conditions.straggler_ppm);
         let mut delay = |max: u64| {
             let min = conditions.delay_us_min;
-            now_us + min + luck.next_u64() % (max.saturating_sub(min) + 1)
+            now_us + min + random.next_u64() % (max.saturating_sub(min) + 1)
         };
         let first = if straggles {
             conditions.straggler_us_max

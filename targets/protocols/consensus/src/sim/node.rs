@@ -13,16 +13,16 @@ pub(super) struct Node<P: Protocol, S> {
     /// The current or most recent incarnation.
     pub(super) incarnation: Incarnation,
     /// `None` while the node is down.
-    pub(super) life: Option<Life<P, S>>,
+    pub(super) process: Option<Process<P, S>>,
     /// The node is paused until this time.
     pub(super) paused_until_us: u64,
     /// The node is Byzantine until this time.
-    pub(super) lies_until_us: u64,
+    pub(super) byzantine_until_us: u64,
     pub(super) traitor: Traitor<P::Message>,
 }
 
 /// The volatile state, which a crash destroys.
-pub(super) struct Life<P: Protocol, S> {
+pub(super) struct Process<P: Protocol, S> {
     pub(super) core: P,
     pub(super) machine: S,
     /// Messages that are waiting for a disk sync, by position.
@@ -45,9 +45,9 @@ impl<P: Protocol, S: StateMachine + Clone> Node<P, S> {
             clock,
             disk: Disk::new(),
             incarnation: Incarnation(0),
-            life: None,
+            process: None,
             paused_until_us: 0,
-            lies_until_us: 0,
+            byzantine_until_us: 0,
             traitor: Traitor::new(id.0.into()),
         }
     }

@@ -4,9 +4,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::NodeId;
-use crate::sim::begin::HEALTHY_SYNC_US;
-use crate::sim::luck::Chance;
+use crate::sim::initial::HEALTHY_SYNC_US;
 use crate::sim::network::NetworkConditions;
+use crate::sim::random::Chance;
 
 /// A fault with all random choices resolved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,9 +2,9 @@
 
 use crate::sim::clients::{ClientOutcome, ClientRequest, Clients, Next};
 use crate::sim::invariants::Broken;
-use crate::sim::luck::Matter;
-use crate::sim::node::{Life, Node};
-use crate::sim::world::{Administration, Event, Input, Simulated, World};
+use crate::sim::node::{Node, Process};
+use crate::sim::random::StreamId;
+use crate::sim::world::{AdminRequest, Event, Input, Simulated, World};
 use crate::{Incarnation, NodeId, Refusal, StateMachine};
 
 /// The minimum delay before a client retries after its node was down or rejected the request.
@@ -13,7 +13,7 @@ const RETRY_US: u64 = 20_000;
 const ADMINISTER_US: u64 = 500_000;
 
 /// A request in flight from a client to its node.
-pub(super) struct Asked<M> {
+pub(super) struct InFlightRequest<M> {
     pub(super) node: NodeId,
     incarnation: Incarnation,
     seq: u64,
@@ -29,7 +29,7 @@ where
     /// A thread invokes its next op.
     pub(super) fn invoke(&mut self, thread: usize) -> Result<(), Broken> {
         let Some(request) = self.clients.invoke(thread, self.now_us) else {
-            self.ask_next(thread, RETRY_US);
+            self.schedule_next(thread, RETRY_US);
             return Ok(());
         };
         let state = &mut self.threads[thread];
@@ -38,26 +38,26 @@ where
         let op = state.op;
         let node = self.node_of(thread);
         self.threads[thread].node = node;
-        self.sights.ask(thread, &request);
+        self.observations.on_request(thread, &request);
         let last_seen = self.clients.last_seen(thread);
         self.trace.line(
             self.now_us,
             format_args!("client {thread} asks {node} {request:?}"),
         );
-        let admits = |life: &&mut Life<P, S>| last_seen.is_none_or(|seen| life.core.admits(seen));
-        let Some(life) = self.node(node).life.as_mut().filter(admits) else {
+        let admits = |process: &&mut Process<P, S>| last_seen.is_none_or(|seen| process.core.admits(seen));
+        let Some(process) = self.node(node).process.as_mut().filter(admits) else {
             self.complete(thread, ClientOutcome::Refused(Refusal::Unavailable));
             return Ok(());
         };
-        life.requests += 1;
-        let seq = life.requests;
-        life.pending.insert(seq, thread);
+        process.requests += 1;
+        let seq = process.requests;
+        process.pending.insert(seq, thread);
         self.queue.put(
             self.now_us + self.config.op_timeout_us,
             Event::TimeOut { thread, op },
         );
         let incarnation = self.node(node).incarnation;
-        self.request(Asked {
+        self.request(InFlightRequest {
             node,
             incarnation,
             seq,
@@ -67,15 +67,15 @@ where
 
     /// Delivers a request to its node. A paused node reads it from its socket when it resumes, even if the
     /// client has timed out by then.
-    pub(super) fn request(&mut self, asked: Asked<P::ReadMode>) -> Result<(), Broken> {
-        if let Some(until_us) = self.paused(asked.node) {
-            self.queue.put(until_us, Event::Request(asked));
+    pub(super) fn request(&mut self, in_flight: InFlightRequest<P::ReadMode>) -> Result<(), Broken> {
+        if let Some(until_us) = self.paused(in_flight.node) {
+            self.queue.put(until_us, Event::Request(in_flight));
             return Ok(());
         }
-        if self.node(asked.node).incarnation != asked.incarnation {
+        if self.node(in_flight.node).incarnation != in_flight.incarnation {
             return Ok(());
         }
-        self.step(asked.node, Input::Request(asked.seq, asked.request))
+        self.step(in_flight.node, Input::Request(in_flight.seq, in_flight.request))
     }
 
     /// The node for a thread's next request.
@@ -96,28 +96,28 @@ where
             // phase.
             think_us_max = think_us_max.min(self.config.liveness_us / 8);
         }
-        let mut pause_us = self.luck.of(Matter::Pauses(thread)).next_u64() % (think_us_max + 1);
+        let mut pause_us = self.random.of(StreamId::ThinkTimes(thread)).next_u64() % (think_us_max + 1);
         match outcome {
             ClientOutcome::Result { term, .. } => {
-                self.sights.serve(thread, term);
+                self.observations.on_response(thread, term);
                 self.stats.answers += 1;
-                state.answers_after_healing += u32::from(self.healed);
+                state.responses_after_healing += u32::from(self.healed);
             }
             ClientOutcome::Refused(_) => pause_us += RETRY_US,
         }
         // A late response to a timed-out or rejected request must not complete the next operation.
         let node = self.threads[thread].node;
-        if let Some(life) = &mut self.node(node).life {
-            life.pending.retain(|_, waiting| *waiting != thread);
+        if let Some(process) = &mut self.node(node).process {
+            process.pending.retain(|_, waiting| *waiting != thread);
         }
         self.trace
             .line(self.now_us, format_args!("client {thread} gets {outcome:?}"));
         self.clients.complete(thread, self.now_us, outcome);
-        self.ask_next(thread, pause_us);
+        self.schedule_next(thread, pause_us);
     }
 
     /// Schedules a thread's next invocation, with `pause_us` as the think time.
-    fn ask_next(&mut self, thread: usize, pause_us: u64) {
+    fn schedule_next(&mut self, thread: usize, pause_us: u64) {
         let at_us = match self.clients.next(thread) {
             Next::AfterAPause => self.now_us + pause_us,
             Next::At(at_us) => at_us.max(self.now_us),
@@ -132,12 +132,12 @@ where
         let (voters, observers) = all.split_at(self.config.nodes.into());
         let leader = self.current_leader();
         if let Some(leader) = leader
-            && self.node(leader).life.as_ref().is_some_and(|life| {
-                let members = life.core.members();
+            && self.node(leader).process.as_ref().is_some_and(|process| {
+                let members = process.core.members();
                 members.voters != voters || members.observers != observers
             })
         {
-            self.step(leader, Input::Admin(Administration::ChangeMembers(all)))?;
+            self.step(leader, Input::Admin(AdminRequest::ChangeMembers(all)))?;
         }
         self.queue.put(self.now_us + ADMINISTER_US, Event::Administer);
         Ok(())
@@ -145,7 +145,7 @@ where
 
     /// The node that leads the latest term, if any.
     pub(super) fn current_leader(&self) -> Option<NodeId> {
-        let status = |node: &Node<P, S>| node.life.as_ref().map(|life| life.core.status());
+        let status = |node: &Node<P, S>| node.process.as_ref().map(|process| process.core.status());
         let leading = self.nodes.iter().filter_map(|node| {
             let status = status(node)?;
             (status.leader == Some(node.id)).then_some((status.term, node.id))
@@ -155,16 +155,16 @@ where
 
     /// Whether a thread meets the liveness condition.
     pub(super) fn is_served(&self, thread: usize) -> bool {
-        let answers = self.threads[thread].answers_after_healing;
+        let answers = self.threads[thread].responses_after_healing;
         self.clients.is_served(thread, answers)
     }
 
     /// Describes a liveness failure: how many clients were not served after healing, and each node's status.
-    pub(super) fn describe_who_waits(&self) -> String {
+    pub(super) fn describe_liveness_failure(&self) -> String {
         let all = self.threads.len();
         let waiting = (0..all).filter(|thread| !self.is_served(*thread)).count();
         let seconds = self.config.liveness_us / 1_000_000;
-        let standing = |node: &Node<P, S>| match node.life.as_ref().map(|life| life.core.status()) {
+        let summary = |node: &Node<P, S>| match node.process.as_ref().map(|process| process.core.status()) {
             Some(status) => format!(
                 "{} is a {} in {} {}, and has applied up to {}",
                 node.id,
@@ -175,7 +175,7 @@ where
             ),
             None => format!("{} is down", node.id),
         };
-        let nodes: Vec<_> = self.nodes.iter().map(standing).collect();
+        let nodes: Vec<_> = self.nodes.iter().map(summary).collect();
         format!(
             "{seconds} s after healing {waiting} of {all} clients are still without {}: {}",
             self.clients.needs(),

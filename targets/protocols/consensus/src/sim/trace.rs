@@ -8,9 +8,9 @@ pub(super) struct Trace {
 }
 
 impl Trace {
-    pub(super) fn new(wanted: bool) -> Self {
+    pub(super) fn new(enabled: bool) -> Self {
         Self {
-            lines: wanted.then(String::new),
+            lines: enabled.then(String::new),
         }
     }
 
@@ -34,7 +34,7 @@ impl Trace {
 }
 
 /// The maximum number of list elements to print.
-const NUMBERS_TOLD: usize = 12;
+const LIST_ELEMENTS_MAX: usize = 12;
 
 /// Truncates long lists of numbers. Commands and snapshots are byte arrays, and a snapshot has thousands of
 /// bytes.
@@ -43,23 +43,23 @@ fn without_long_lists(text: &str) -> String {
         list.bytes()
             .all(|byte| byte.is_ascii_digit() || matches!(byte, b',' | b' '))
     };
-    let mut shown = String::with_capacity(text.len());
+    let mut output = String::with_capacity(text.len());
     let mut rest = text;
-    while let Some((before, behind)) = rest.split_once('[') {
-        shown += before;
-        shown.push('[');
-        rest = behind;
-        let Some((list, behind)) = behind.split_once(']').filter(|(list, _)| is_numbers(list)) else {
+    while let Some((before, after)) = rest.split_once('[') {
+        output += before;
+        output.push('[');
+        rest = after;
+        let Some((list, after)) = after.split_once(']').filter(|(list, _)| is_numbers(list)) else {
             continue;
         };
         let count = list.split(',').count();
-        match list.match_indices(',').nth(NUMBERS_TOLD - 1) {
-            Some((end, _)) => shown += &format!("{}, and {} more]", &list[..end], count - NUMBERS_TOLD),
-            None => shown += &format!("{list}]"),
+        match list.match_indices(',').nth(LIST_ELEMENTS_MAX - 1) {
+            Some((end, _)) => output += &format!("{}, and {} more]", &list[..end], count - LIST_ELEMENTS_MAX),
+            None => output += &format!("{list}]"),
         }
-        rest = behind;
+        rest = after;
     }
-    shown + rest
+    output + rest
 }
 
 #[cfg(test)]
@@ -67,7 +67,7 @@ mod tests {
     use super::without_long_lists;
 
     #[test]
-    fn of_many_bytes_the_first_are_told() {
+    fn long_lists_are_truncated() {
         let snapshot = format!(
             "n1 -> n2 Install {{ to: [NodeId(1), NodeId(2)], data: {:?} }}",
             [7; 5000]

@@ -3,19 +3,19 @@
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 
-use crate::sim::begin::Beginning;
 use crate::sim::clients::{ClientOutcome, ClientRequest, Clients, Next};
 use crate::sim::clock::Clock;
 use crate::sim::config::SimConfig;
-use crate::sim::faults::{FaultRecord, PlannedFault, Temper};
+use crate::sim::faults::{FaultRecord, PlannedFault, Triggers};
+use crate::sim::initial::InitialConditions;
 use crate::sim::invariants::{Broken, Invariants};
-use crate::sim::luck::Luck;
 use crate::sim::network::{Network, NetworkConditions};
 use crate::sim::node::Node;
+use crate::sim::observations::Observations;
 use crate::sim::queue::EventQueue;
+use crate::sim::random::Randomness;
 use crate::sim::script::{Script, Struck};
-use crate::sim::serve::Asked;
-use crate::sim::sights::Sights;
+use crate::sim::serve::InFlightRequest;
 use crate::sim::trace::Trace;
 use crate::{Incarnation, Inspect, NodeId, Protocol, Refusal, StateMachine, Time};
 
@@ -105,18 +105,18 @@ pub(super) enum Event<M, R> {
     Invoke {
         thread: usize,
     },
-    Request(Asked<R>),
+    Request(InFlightRequest<R>),
     TimeOut {
         thread: usize,
         op: u64,
     },
-    Strike {
+    Inject {
         fault: PlannedFault,
     },
-    StrikeAgain {
+    InjectScripted {
         struck: Struck,
     },
-    Ambush {
+    InjectTriggered {
         fault: PlannedFault,
         node: NodeId,
     },
@@ -128,7 +128,7 @@ pub(super) enum Event<M, R> {
     },
     Heal,
     Administer,
-    GiveUp,
+    LivenessTimeout,
 }
 
 /// An input to a core.
@@ -137,11 +137,11 @@ pub(super) enum Input<P: Protocol> {
     Receive(NodeId, P::Message),
     Persisted(u64),
     Request(u64, ClientRequest<P::ReadMode>),
-    Admin(Administration),
+    Admin(AdminRequest),
 }
 
 /// An administrative request to a core.
-pub(super) enum Administration {
+pub(super) enum AdminRequest {
     ChangeMembers(Vec<NodeId>),
     Transfer(NodeId),
 }
@@ -154,7 +154,7 @@ pub(super) struct Thread {
     /// The number of operations invoked. Used to ignore the timeout of an earlier one.
     pub(super) op: u64,
     pub(super) waiting: bool,
-    pub(super) answers_after_healing: u32,
+    pub(super) responses_after_healing: u32,
 }
 
 impl Thread {
@@ -163,7 +163,7 @@ impl Thread {
             node: NodeId(1),
             op: 0,
             waiting: false,
-            answers_after_healing: 0,
+            responses_after_healing: 0,
         }
     }
 }
@@ -172,8 +172,8 @@ pub(super) struct World<'a, P: Simulated, S, C: ?Sized> {
     pub(super) config: &'a SimConfig,
     pub(super) options: P::Options,
     /// The initial state of every state machine.
-    pub(super) blank: &'a S,
-    pub(super) luck: Luck,
+    pub(super) initial_state: &'a S,
+    pub(super) random: Randomness,
     /// The run's initial script.
     script: Script,
     pub(super) now_us: u64,
@@ -188,10 +188,10 @@ pub(super) struct World<'a, P: Simulated, S, C: ?Sized> {
     /// The same faults, with all random choices resolved.
     pub(super) struck: Vec<Struck>,
     pub(super) led: Vec<Led>,
-    pub(super) temper: Temper,
+    pub(super) triggers: Triggers,
     /// The Byzantine nodes of this run, chosen at the first Byzantine fault.
     pub(super) traitors: Vec<NodeId>,
-    pub(super) sights: Sights,
+    pub(super) observations: Observations,
     pub(super) trace: Trace,
     pub(super) stats: Stats,
     pub(super) invariants: Invariants,
@@ -203,12 +203,12 @@ pub(super) struct World<'a, P: Simulated, S, C: ?Sized> {
 }
 
 /// Simulates a cluster from `seed` until every client has been served after the last fault, or the run fails.
-/// Every node starts and restarts with the state machine `blank`.
+/// Every node starts and restarts with the state machine `initial_state`.
 pub fn simulate<P, S, C>(
     seed: u64,
     config: &SimConfig,
     options: P::Options,
-    blank: &S,
+    initial_state: &S,
     clients: &mut C,
 ) -> Outcome
 where
@@ -216,8 +216,8 @@ where
     S: StateMachine + Clone,
     C: Clients<P::ReadMode> + ?Sized,
 {
-    let beginning = Beginning::draw(seed, config, clients.threads());
-    run::<P, S, C>(beginning, config, options, blank, clients)
+    let initial = InitialConditions::generate(seed, config, clients.threads());
+    run::<P, S, C>(initial, config, options, initial_state, clients)
 }
 
 /// Replays a script until all faults have healed and every client has been served, or the run fails. The
@@ -226,7 +226,7 @@ pub fn play<P, S, C>(
     script: &Script,
     config: &SimConfig,
     options: P::Options,
-    blank: &S,
+    initial_state: &S,
     clients: &mut C,
 ) -> Outcome
 where
@@ -234,14 +234,20 @@ where
     S: StateMachine + Clone,
     C: Clients<P::ReadMode> + ?Sized,
 {
-    run::<P, S, C>(Beginning::of(script), config, options, blank, clients)
+    run::<P, S, C>(
+        InitialConditions::of(script),
+        config,
+        options,
+        initial_state,
+        clients,
+    )
 }
 
 fn run<P, S, C>(
-    beginning: Beginning,
+    initial: InitialConditions,
     config: &SimConfig,
     options: P::Options,
-    blank: &S,
+    initial_state: &S,
     clients: &mut C,
 ) -> Outcome
 where
@@ -249,7 +255,7 @@ where
     S: StateMachine + Clone,
     C: Clients<P::ReadMode> + ?Sized,
 {
-    let mut world = World::<P, S, C>::new(beginning, config, options, blank, clients);
+    let mut world = World::<P, S, C>::new(initial, config, options, initial_state, clients);
     // After a panic, the world is only inspected and never run again.
     let failure = panic::catch_unwind(AssertUnwindSafe(|| world.run())).unwrap_or_else(|panic| {
         if !world.in_core {
@@ -261,7 +267,7 @@ where
     world.stats.virtual_us = world.now_us;
     let mut script = world.script;
     let conditions = script.conditions;
-    let tape = world.luck.into_tape().map(Arc::new);
+    let tape = world.random.into_tape().map(Arc::new);
     let is_recorded = tape.is_some();
     (script.faults, script.chance.tape) = (world.struck, tape);
     Outcome {
@@ -272,7 +278,7 @@ where
         led: world.led,
         script: is_recorded.then_some(script),
         stats: world.stats,
-        sights: world.sights.into_all(),
+        sights: world.observations.into_all(),
         trace: world.trace.into_lines(),
     }
 }
@@ -290,31 +296,31 @@ where
     C: Clients<P::ReadMode> + ?Sized,
 {
     fn new(
-        beginning: Beginning,
+        initial: InitialConditions,
         config: &'a SimConfig,
         options: P::Options,
-        blank: &'a S,
+        initial_state: &'a S,
         clients: &'a mut C,
     ) -> Self {
-        let script = &beginning.script;
+        let script = &initial.script;
         let mut queue = EventQueue::new();
         let mut nodes = Vec::new();
         for (id, clock) in (1..=config.nodes_in_all()).map(NodeId).zip(&script.clocks) {
             nodes.push(Node::new(id, Clock::new(Time(clock.shown_us), clock.rate_ppm)));
             queue.put(0, Event::Restart { node: id });
         }
-        for fault in &beginning.planned {
-            queue.put(fault.at_us, Event::Strike { fault: *fault });
+        for fault in &initial.planned {
+            queue.put(fault.at_us, Event::Inject { fault: *fault });
         }
         for struck in &script.faults {
             let struck = struck.clone();
-            queue.put(struck.at_us, Event::StrikeAgain { struck });
+            queue.put(struck.at_us, Event::InjectScripted { struck });
         }
         queue.put(script.heal_us, Event::Heal);
-        queue.put(script.heal_us + config.liveness_us, Event::GiveUp);
+        queue.put(script.heal_us + config.liveness_us, Event::LivenessTimeout);
         for thread in 0..clients.threads() {
             let at_us = match clients.next(thread) {
-                Next::AfterAPause => beginning.asks_us(thread),
+                Next::AfterAPause => initial.first_request_us(thread),
                 Next::At(at_us) => at_us,
                 Next::Never => continue,
             };
@@ -323,7 +329,7 @@ where
         Self {
             config,
             options,
-            blank,
+            initial_state,
             now_us: 0,
             queue,
             nodes,
@@ -335,9 +341,9 @@ where
             faults: Vec::new(),
             struck: Vec::new(),
             led: Vec::new(),
-            temper: beginning.temper,
+            triggers: initial.triggers,
             traitors: Vec::new(),
-            sights: Sights::new(config.nodes_in_all(), config.look),
+            observations: Observations::new(config.nodes_in_all(), config.look),
             trace: Trace::new(config.trace),
             stats: Stats::default(),
             invariants: Invariants::new(config.nodes_in_all(), P::WORDS, P::APPLIES_IN_ORDER),
@@ -347,8 +353,8 @@ where
                 * EVENTS_PER_NODE_SECOND_MAX,
             highest_term_led: 0,
             in_core: false,
-            luck: beginning.luck,
-            script: beginning.script,
+            random: initial.random,
+            script: initial.script,
         }
     }
 
@@ -362,10 +368,10 @@ where
                     "the run did not finish within {events} events"
                 )));
             }
-            if let Event::GiveUp = event {
-                return Some(Failure::Stuck(self.describe_who_waits()));
+            if let Event::LivenessTimeout = event {
+                return Some(Failure::Stuck(self.describe_liveness_failure()));
             }
-            if let Err(broken) = self.carry_out(event) {
+            if let Err(broken) = self.execute(event) {
                 self.trace.line(
                     self.now_us,
                     format_args!("broken {}: {}", broken.invariant, broken.what),
@@ -379,7 +385,7 @@ where
         unreachable!("the end of the liveness phase is in the queue")
     }
 
-    fn carry_out(&mut self, event: Event<P::Message, P::ReadMode>) -> Result<(), Broken> {
+    fn execute(&mut self, event: Event<P::Message, P::ReadMode>) -> Result<(), Broken> {
         match event {
             Event::Deliver {
                 from,
@@ -394,17 +400,17 @@ where
                 position,
             } => self.synced(node, incarnation, position),
             Event::Invoke { thread } => self.invoke(thread),
-            Event::Request(asked) => self.request(asked),
+            Event::Request(in_flight) => self.request(in_flight),
             Event::TimeOut { thread, op } => {
                 if self.threads[thread].waiting && self.threads[thread].op == op {
                     self.complete(thread, ClientOutcome::Refused(Refusal::Unknown));
                 }
                 Ok(())
             }
-            Event::Strike { fault } => self.strike(fault),
-            Event::StrikeAgain { struck } => self.strike_again(&struck),
-            Event::Ambush { fault, node } => {
-                self.ambush(fault, node);
+            Event::Inject { fault } => self.inject(fault),
+            Event::InjectScripted { struck } => self.inject_scripted(&struck),
+            Event::InjectTriggered { fault, node } => {
+                self.inject_triggered(fault, node);
                 Ok(())
             }
             Event::HealPartition { partition } => {
@@ -416,7 +422,7 @@ where
             Event::Restart { node } => self.restart(node),
             Event::Heal => self.heal(),
             Event::Administer => self.restore_membership(),
-            Event::GiveUp => Ok(()),
+            Event::LivenessTimeout => Ok(()),
         }
     }
 }

@@ -78,7 +78,7 @@ mod tests {
     use crate::sim::invariants::WORDS;
 
     #[test]
-    fn a_command_out_of_order_is_noticed_and_a_new_life_starts_anew() {
+    fn out_of_order_commands_are_detected_within_an_incarnation() {
         let mut invariant = DeliveryOrder::new(2, WORDS, true);
         let node = NodeId(2);
         assert!(invariant.applied(node, Version(3)).is_ok());
@@ -90,7 +90,7 @@ mod tests {
         assert!(invariant.applied(node, Version(4)).is_err());
     }
     #[test]
-    fn where_commands_may_overtake_each_other_none_is_applied_twice() {
+    fn unordered_commands_are_applied_at_most_once() {
         let mut invariant = DeliveryOrder::new(1, WORDS, false);
         let node = NodeId(1);
         invariant.restored(node, Version(2));

@@ -76,14 +76,14 @@ const UNSEEN: EntryView = EntryView {
 /// A node's state after its previous step, so that only changes are checked.
 #[derive(Clone, Debug, Default)]
 struct LastSeen {
-    stance: Option<Stance>,
+    state: Option<NodeState>,
     /// The node's log from position 1, as far as it was observed.
     log: Vec<EntryView>,
 }
 
 /// A node's leadership, term and commit position.
 #[derive(Clone, Copy, Debug)]
-struct Stance {
+struct NodeState {
     leads: bool,
     term: u64,
     committed: u64,
@@ -153,13 +153,13 @@ impl Invariants {
     ) -> Result<(), Broken> {
         let status = core.status();
         let (base, last) = (core.base(), core.last());
-        let now = Stance {
+        let now = NodeState {
             leads: status.role == Role::Leader,
             term: status.term,
             committed: core.committed(),
         };
         let seen = &mut self.nodes[usize::from(node.0) - 1];
-        let before = seen.stance.replace(now);
+        let before = seen.state.replace(now);
         let was_elected = now.leads && before.is_none_or(|before| !before.leads || before.term != now.term);
         if was_elected {
             self.one_leader.elected((node, incarnation), now.term)?;
@@ -181,12 +181,17 @@ impl Invariants {
         }
         forget_replaced(&mut seen.log, committed_before, base);
         if now.committed > committed_before {
-            let news = committed_before + 1..=now.committed;
+            let newly_committed = committed_before + 1..=now.committed;
             if self.log_matching.is_none() {
-                look_again(&mut seen.log, core, news.clone());
+                refresh_log(&mut seen.log, core, newly_committed.clone());
             }
-            self.state_machine_safety
-                .committed(node, now.term, news, &seen.log, &mut self.committed)?;
+            self.state_machine_safety.committed(
+                node,
+                now.term,
+                newly_committed,
+                &seen.log,
+                &mut self.committed,
+            )?;
         }
         if was_elected {
             self.leader_completeness
@@ -227,7 +232,7 @@ fn update_log<C: Inspect>(log: &mut Vec<EntryView>, core: &C, last: u64) -> usiz
 
 /// Updates the copy at the given positions. If each slot is decided independently, a log can change in the
 /// middle without changing its last entry.
-fn look_again<C: Inspect>(log: &mut [EntryView], core: &C, places: RangeInclusive<u64>) {
+fn refresh_log<C: Inspect>(log: &mut [EntryView], core: &C, places: RangeInclusive<u64>) {
     for position in places {
         let held = usize::try_from(position - 1).ok().and_then(|at| log.get_mut(at));
         if let (Some(held), Some(view)) = (held, core.entry(position)) {

@@ -22,16 +22,16 @@ impl OneLeader {
     }
 
     /// Whether this incarnation of a node is or was the leader of `term`.
-    pub(super) fn is_of(&self, term: u64, life: (NodeId, Incarnation)) -> bool {
-        self.by_term.get(&term) == Some(&life)
+    pub(super) fn is_of(&self, term: u64, leader: (NodeId, Incarnation)) -> bool {
+        self.by_term.get(&term) == Some(&leader)
     }
 
-    pub(super) fn elected(&mut self, life: (NodeId, Incarnation), term: u64) -> Result<(), Broken> {
-        let first = *self.by_term.entry(term).or_insert(life);
-        if first == life {
+    pub(super) fn elected(&mut self, leader: (NodeId, Incarnation), term: u64) -> Result<(), Broken> {
+        let first = *self.by_term.entry(term).or_insert(leader);
+        if first == leader {
             return Ok(());
         }
-        let (first, node) = (first.0, life.0);
+        let (first, node) = (first.0, leader.0);
         let Words {
             elected, term: noun, ..
         } = self.words;
@@ -54,11 +54,11 @@ mod tests {
     #[test]
     fn a_second_leader_of_a_term_is_noticed() {
         let mut invariant = OneLeader::new(WORDS);
-        let life = |node, incarnation| (NodeId(node), Incarnation(incarnation));
-        assert!(invariant.elected(life(1, 1), 1).is_ok());
-        assert!(invariant.elected(life(2, 1), 2).is_ok());
-        assert!(invariant.elected(life(1, 1), 1).is_ok());
-        assert!(invariant.elected(life(3, 1), 2).is_err());
-        assert!(invariant.elected(life(2, 2), 2).is_err());
+        let leader = |node, incarnation| (NodeId(node), Incarnation(incarnation));
+        assert!(invariant.elected(leader(1, 1), 1).is_ok());
+        assert!(invariant.elected(leader(2, 1), 2).is_ok());
+        assert!(invariant.elected(leader(1, 1), 1).is_ok());
+        assert!(invariant.elected(leader(3, 1), 2).is_err());
+        assert!(invariant.elected(leader(2, 2), 2).is_err());
     }
 }

@@ -25,17 +25,17 @@ impl StateMachineSafety {
         }
     }
 
-    /// Checks the positions `news`, which a node in `term` has just learned are committed. The first node to
+    /// Checks the positions `newly_committed`, which a node in `term` has just learned are committed. The first node to
     /// learn of a commit is the leader that made it, so its term is recorded as the commit's.
     pub(super) fn committed(
         &self,
         node: NodeId,
         term: u64,
-        news: RangeInclusive<u64>,
+        newly_committed: RangeInclusive<u64>,
         log: &[EntryView],
         committed: &mut Committed,
     ) -> Result<(), Broken> {
-        for position in news {
+        for position in newly_committed {
             let held = usize::try_from(position - 1).ok().and_then(|at| log.get(at));
             // Entries that arrived in a snapshot were never observed in this log.
             let Some(view) = held.copied().filter(|view| view.term != 0) else {
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn where_each_place_is_decided_on_its_own_nodes_may_hold_one_value_by_different_terms() {
+    fn independent_slots_may_hold_one_value_under_different_terms() {
         let words = Words {
             has_log_matching: false,
             ..WORDS

@@ -16,7 +16,7 @@ use crate::NodeId;
 
 /// Identifies a random stream by its purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) enum Matter {
+pub(super) enum StreamId {
     /// The delay, loss and duplication of messages on one link.
     Link(NodeId, NodeId),
     /// A disk's latency, and which unsynced writes survive a crash.
@@ -24,24 +24,24 @@ pub(super) enum Matter {
     /// The batching of a node's inputs.
     Batches(NodeId),
     /// The seeds of a node's incarnations.
-    Lives(NodeId),
+    Incarnations(NodeId),
     /// A client's think times.
-    Pauses(usize),
+    ThinkTimes(usize),
     /// The targets of faults, and the timing of triggered faults.
     Faults,
     /// The order in which nodes restart when all faults heal.
     Healing,
 }
 
-impl Matter {
+impl StreamId {
     /// A unique ChaCha stream number.
     fn number(self) -> u64 {
         let (kind, of) = match self {
             Self::Link(from, to) => (1, u64::from(from.0) << 16 | u64::from(to.0)),
             Self::Disk(node) => (2, u64::from(node.0)),
             Self::Batches(node) => (3, u64::from(node.0)),
-            Self::Lives(node) => (4, u64::from(node.0)),
-            Self::Pauses(thread) => (5, thread as u64),
+            Self::Incarnations(node) => (4, u64::from(node.0)),
+            Self::ThinkTimes(thread) => (5, thread as u64),
             Self::Faults => (6, 0),
             Self::Healing => (7, 0),
         };
@@ -51,7 +51,7 @@ impl Matter {
 
 /// The random values of a run, in order, by stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tape(BTreeMap<Matter, Vec<u64>>);
+pub struct Tape(BTreeMap<StreamId, Vec<u64>>);
 
 /// The source of randomness for a replayed run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,43 +72,43 @@ pub(super) struct Stream {
 
 /// All randomness of a run.
 #[derive(Debug)]
-pub(super) enum Luck {
+pub(super) enum Randomness {
     /// A single stream, optionally recorded.
-    Drawn {
+    Generated {
         rng: Box<ChaCha8Rng>,
         tape: Option<Tape>,
     },
     /// A separate stream for each purpose.
-    Played {
+    Replayed {
         chance: Chance,
-        streams: FxHashMap<Matter, Stream>,
+        streams: FxHashMap<StreamId, Stream>,
     },
 }
 
-impl Luck {
+impl Randomness {
     /// The randomness of a replayed run.
-    pub(super) fn played(chance: Chance) -> Self {
-        Self::Played {
+    pub(super) fn replayed(chance: Chance) -> Self {
+        Self::Replayed {
             chance,
             streams: FxHashMap::default(),
         }
     }
 
     /// The random stream for one purpose.
-    pub(super) fn of(&mut self, matter: Matter) -> Draws<'_> {
+    pub(super) fn of(&mut self, stream_id: StreamId) -> StreamRng<'_> {
         match self {
-            Self::Drawn { rng, tape } => Draws::Drawn {
+            Self::Generated { rng, tape } => StreamRng::Generated {
                 rng,
-                tape: tape.as_mut().map(|tape| tape.0.entry(matter).or_default()),
+                tape: tape.as_mut().map(|tape| tape.0.entry(stream_id).or_default()),
             },
-            Self::Played { chance, streams } => {
-                let stream = streams.entry(matter).or_insert_with(|| {
+            Self::Replayed { chance, streams } => {
+                let stream = streams.entry(stream_id).or_insert_with(|| {
                     let mut rng = ChaCha8Rng::seed_from_u64(chance.seed);
-                    rng.set_stream(matter.number());
+                    rng.set_stream(stream_id.number());
                     Stream { taken: 0, rng }
                 });
-                let tape = chance.tape.as_ref().and_then(|tape| tape.0.get(&matter));
-                Draws::Played {
+                let tape = chance.tape.as_ref().and_then(|tape| tape.0.get(&stream_id));
+                StreamRng::Replayed {
                     tape: tape.map_or(&[], Vec::as_slice),
                     stream,
                 }
@@ -118,25 +118,25 @@ impl Luck {
 
     pub(super) fn into_tape(self) -> Option<Tape> {
         match self {
-            Self::Drawn { tape, .. } => tape,
-            Self::Played { .. } => None,
+            Self::Generated { tape, .. } => tape,
+            Self::Replayed { .. } => None,
         }
     }
 }
 
 /// A handle to one random stream.
-pub(super) enum Draws<'a> {
-    Drawn {
+pub(super) enum StreamRng<'a> {
+    Generated {
         rng: &'a mut ChaCha8Rng,
         tape: Option<&'a mut Vec<u64>>,
     },
-    Played {
+    Replayed {
         tape: &'a [u64],
         stream: &'a mut Stream,
     },
 }
 
-impl Draws<'_> {
+impl StreamRng<'_> {
     pub(super) fn next_u32(&mut self) -> u32 {
         self.next(|rng| u64::from(rng.next_u32())) as u32
     }
@@ -147,14 +147,14 @@ impl Draws<'_> {
 
     fn next(&mut self, draw: impl Fn(&mut ChaCha8Rng) -> u64) -> u64 {
         match self {
-            Self::Drawn { rng, tape } => {
-                let drawn = draw(rng);
+            Self::Generated { rng, tape } => {
+                let generated = draw(rng);
                 if let Some(tape) = tape {
-                    tape.push(drawn);
+                    tape.push(generated);
                 }
-                drawn
+                generated
             }
-            Self::Played { tape, stream } => match tape.get(stream.taken) {
+            Self::Replayed { tape, stream } => match tape.get(stream.taken) {
                 Some(recorded) => {
                     stream.taken += 1;
                     *recorded
@@ -169,42 +169,42 @@ impl Draws<'_> {
 mod tests {
     use super::*;
 
-    const LINK: Matter = Matter::Link(NodeId(1), NodeId(2));
-    const DISK: Matter = Matter::Disk(NodeId(1));
+    const LINK: StreamId = StreamId::Link(NodeId(1), NodeId(2));
+    const DISK: StreamId = StreamId::Disk(NodeId(1));
 
-    fn played(tape: Option<Tape>, seed: u64) -> Luck {
-        Luck::played(Chance {
+    fn replayed(tape: Option<Tape>, seed: u64) -> Randomness {
+        Randomness::replayed(Chance {
             tape: tape.map(Arc::new),
             seed,
         })
     }
 
     #[test]
-    fn what_was_recorded_comes_again_whatever_else_is_asked_for() {
+    fn recorded_values_are_replayed_per_stream() {
         let rng = Box::new(ChaCha8Rng::seed_from_u64(1));
-        let mut drawn = Luck::Drawn {
+        let mut generated = Randomness::Generated {
             rng,
             tape: Some(Tape::default()),
         };
-        let first = drawn.of(LINK).next_u64();
-        let other = drawn.of(DISK).next_u32();
-        let second = drawn.of(LINK).next_u32();
-        let mut again = played(drawn.into_tape(), 0);
+        let first = generated.of(LINK).next_u64();
+        let other = generated.of(DISK).next_u32();
+        let second = generated.of(LINK).next_u32();
+        let mut again = replayed(generated.into_tape(), 0);
         assert_eq!(again.of(LINK).next_u64(), first);
         assert_eq!(again.of(LINK).next_u32(), second);
         assert_eq!(again.of(DISK).next_u32(), other);
     }
 
     #[test]
-    fn each_matter_has_a_stream_of_its_own() {
-        let mut one = played(None, 7);
-        let mut two = played(None, 7);
+    fn streams_are_independent() {
+        let mut one = replayed(None, 7);
+        let mut two = replayed(None, 7);
         let _ = two.of(DISK).next_u64();
         assert_eq!(one.of(LINK).next_u64(), two.of(LINK).next_u64());
         assert_ne!(one.of(DISK).next_u64(), two.of(DISK).next_u64());
         assert_ne!(
-            played(None, 8).of(LINK).next_u64(),
-            played(None, 7).of(LINK).next_u64()
+            replayed(None, 8).of(LINK).next_u64(),
+            replayed(None, 7).of(LINK).next_u64()
         );
     }
 }

@@ -15,7 +15,7 @@ use crate::{CatchUp, Inspect, NodeId, Role, Status};
 
 /// What a node is doing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-struct Doing {
+struct Activity {
     /// `None` while the node is down.
     role: Option<Role>,
     has_leader: bool,
@@ -26,8 +26,8 @@ struct Doing {
 
 /// A summary of a node's state. It changes with faults and elections, but not with every write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Standing {
-    doing: Doing,
+struct NodeSummary {
+    activity: Activity,
     term: u64,
     promised: u64,
     /// The term of the last log entry.
@@ -40,8 +40,8 @@ struct Standing {
 
 /// The last observed state of a node.
 #[derive(Clone, Copy, Debug, Default)]
-struct Known {
-    standing: Standing,
+struct ObservedNode {
+    summary: NodeSummary,
     /// The last log position.
     last: u64,
     /// The last committed position.
@@ -50,49 +50,49 @@ struct Known {
 
 /// A pending request.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct PendingRequest {
     /// A hash of the request type: a write, or a read and its mode.
-    how: u64,
+    kind: u64,
     /// The highest current term, last log term and committed term across all nodes at invocation.
     latest_terms: [u64; 3],
 }
 
 /// The observations of one run.
 #[derive(Debug)]
-pub(super) struct Sights {
+pub(super) struct Observations {
     /// Indexed by node. Empty if observations are disabled.
-    nodes: Vec<Known>,
+    nodes: Vec<ObservedNode>,
     /// Keyed by client thread.
-    asked: FxHashMap<usize, Asked>,
+    pending: FxHashMap<usize, PendingRequest>,
     /// The observations, as hashes that are stable across runs of a protocol.
     seen: FxHashSet<u64>,
 }
 
-impl Sights {
-    /// A collector for `nodes` nodes, which records nothing unless `wanted`.
-    pub(super) fn new(nodes: u16, wanted: bool) -> Self {
+impl Observations {
+    /// A collector for `nodes` nodes, which records nothing unless `enabled`.
+    pub(super) fn new(nodes: u16, enabled: bool) -> Self {
         Self {
-            nodes: vec![Known::default(); if wanted { nodes.into() } else { 0 }],
-            asked: FxHashMap::default(),
+            nodes: vec![ObservedNode::default(); if enabled { nodes.into() } else { 0 }],
+            pending: FxHashMap::default(),
             seen: FxHashSet::default(),
         }
     }
 
-    pub(super) fn are_wanted(&self) -> bool {
+    pub(super) fn is_enabled(&self) -> bool {
         !self.nodes.is_empty()
     }
 
     /// Observes a node after a step.
-    pub(super) fn look(&mut self, id: NodeId, status: &Status, core: &impl Inspect) {
-        let Some(known) = self.nodes.get_mut(place(id)) else {
+    pub(super) fn on_step(&mut self, id: NodeId, status: &Status, core: &impl Inspect) {
+        let Some(observed) = self.nodes.get_mut(node_index(id)) else {
             return;
         };
-        let (before, last, committed) = (known.standing, core.last(), core.committed());
-        let mut now = Standing {
-            doing: Doing {
+        let (before, last, committed) = (observed.summary, core.last(), core.committed());
+        let mut now = NodeSummary {
+            activity: Activity {
                 role: Some(status.role),
                 has_leader: status.leader.is_some(),
-                is_new: status.leader.is_none() && (before.doing.is_new || before.doing.role.is_none()),
+                is_new: status.leader.is_none() && (before.activity.is_new || before.activity.role.is_none()),
                 catch_up: status.catch_up,
             },
             term: status.term,
@@ -105,31 +105,34 @@ impl Sights {
             core.entry(position)
                 .map_or(or, |entry| entry.term.min(status.term))
         };
-        if now != before || last != known.last {
+        if now != before || last != observed.last {
             now.last_term = term_at(last, before.last_term);
-            now.voters = core.voters().iter().fold(0, |bits, id| bits | 1 << place(*id));
+            now.voters = core
+                .voters()
+                .iter()
+                .fold(0, |bits, id| bits | 1 << node_index(*id));
         }
-        if committed != known.committed {
+        if committed != observed.committed {
             now.committed_term = term_at(committed, before.committed_term);
         }
-        (known.last, known.committed) = (last, committed);
-        self.stands(id, now);
+        (observed.last, observed.committed) = (last, committed);
+        self.update(id, now);
     }
 
     /// Records that a node is down.
     pub(super) fn crashed(&mut self, id: NodeId) {
-        if let Some(known) = self.nodes.get(place(id)) {
-            let down = Standing {
-                doing: Doing::default(),
-                ..known.standing
+        if let Some(observed) = self.nodes.get(node_index(id)) {
+            let down = NodeSummary {
+                activity: Activity::default(),
+                ..observed.summary
             };
-            self.stands(id, down);
+            self.update(id, down);
         }
     }
 
-    fn stands(&mut self, id: NodeId, standing: Standing) {
-        let one = place(id);
-        if mem::replace(&mut self.nodes[one].standing, standing) == standing {
+    fn update(&mut self, id: NodeId, summary: NodeSummary) {
+        let one = node_index(id);
+        if mem::replace(&mut self.nodes[one].summary, summary) == summary {
             return;
         }
         for other in (0..self.nodes.len()).filter(|other| *other != one) {
@@ -138,27 +141,27 @@ impl Sights {
     }
 
     /// Records that a node received a message that was sent in the term `sent_in`.
-    pub(super) fn hear<M>(&mut self, at: NodeId, message: &M, sent_in: u64) {
-        if let Some(known) = self.nodes.get(place(at)) {
-            let Standing { doing, term, .. } = known.standing;
+    pub(super) fn on_message<M>(&mut self, at: NodeId, message: &M, sent_in: u64) {
+        if let Some(observed) = self.nodes.get(node_index(at)) {
+            let NodeSummary { activity, term, .. } = observed.summary;
             let age = (term.cmp(&sent_in), term.saturating_sub(sent_in) > 1);
-            let hearer = (doing.role, doing.has_leader, doing.is_new);
+            let receiver = (activity.role, activity.has_leader, activity.is_new);
             self.seen
-                .insert(hash(&("message", mem::discriminant(message), hearer, age)));
+                .insert(hash(&("message", mem::discriminant(message), receiver, age)));
         }
     }
 
     /// Records a client request.
-    pub(super) fn ask<M>(&mut self, thread: usize, request: &ClientRequest<M>) {
-        if !self.are_wanted() {
+    pub(super) fn on_request<M>(&mut self, thread: usize, request: &ClientRequest<M>) {
+        if !self.is_enabled() {
             return;
         }
-        let latest = |term: fn(Standing) -> u64| {
-            let terms = self.nodes.iter().map(|known| term(known.standing));
+        let latest = |term: fn(NodeSummary) -> u64| {
+            let terms = self.nodes.iter().map(|observed| term(observed.summary));
             terms.max().unwrap_or(0)
         };
-        let asked = Asked {
-            how: match request {
+        let pending = PendingRequest {
+            kind: match request {
                 ClientRequest::Write(_) => hash(&"write"),
                 ClientRequest::Read { mode, .. } => hash(&("read", mem::discriminant(mode))),
             },
@@ -168,14 +171,14 @@ impl Sights {
                 latest(|node| node.committed_term),
             ],
         };
-        self.asked.insert(thread, asked);
+        self.pending.insert(thread, pending);
     }
 
     /// Records that a client was served in `term`.
-    pub(super) fn serve(&mut self, thread: usize, term: u64) {
-        if let Some(asked) = self.asked.remove(&thread) {
-            let lag = asked.latest_terms.map(|latest| term.cmp(&latest));
-            self.seen.insert(hash(&("answer", asked.how, lag)));
+    pub(super) fn on_response(&mut self, thread: usize, term: u64) {
+        if let Some(pending) = self.pending.remove(&thread) {
+            let lag = pending.latest_terms.map(|latest| term.cmp(&latest));
+            self.seen.insert(hash(&("answer", pending.kind, lag)));
         }
     }
 
@@ -189,11 +192,11 @@ impl Sights {
 
 /// Hashes the relation between two nodes in four aspects: activity, voters, progress within the term, and
 /// logs.
-fn relations(one: &Known, other: &Known) -> [u64; 4] {
-    let (a, b) = (one.standing, other.standing);
+fn relations(one: &ObservedNode, other: &ObservedNode) -> [u64; 4] {
+    let (a, b) = (one.summary, other.summary);
     let terms = (a.term.cmp(&b.term), a.promised.cmp(&b.promised));
-    let roles = [a, b].map(|node| node.doing.role);
-    let doing = [a, b].map(|node| (node.doing, node.promised > node.term));
+    let roles = [a, b].map(|node| node.activity.role);
+    let activity = [a, b].map(|node| (node.activity, node.promised > node.term));
     let shares_majority = 2 * (a.voters & b.voters).count_ones() > a.voters.count_ones();
     let progress = [a, b].map(|node| {
         let (term, last, committed) = (node.term, node.last_term, node.committed_term);
@@ -208,14 +211,14 @@ fn relations(one: &Known, other: &Known) -> [u64; 4] {
         other.committed > one.last,
     );
     [
-        hash(&("doing", doing, terms)),
+        hash(&("doing", activity, terms)),
         hash(&("voters", roles, terms, a.voters == b.voters, shares_majority)),
         hash(&("progress", roles, terms, progress)),
         hash(&("logs", roles.map(|role| role == Some(Role::Leader)), logs)),
     ]
 }
 
-fn place(id: NodeId) -> usize {
+fn node_index(id: NodeId) -> usize {
     usize::from(id.0) - 1
 }
 
@@ -229,46 +232,46 @@ fn hash<T: Hash>(of: &T) -> u64 {
 mod tests {
     use super::*;
 
-    fn known(
+    fn observed(
         role: Role,
         term: u64,
         (last_term, last): (u64, u64),
         (committed_term, committed): (u64, u64),
-    ) -> Known {
-        let doing = Doing {
+    ) -> ObservedNode {
+        let activity = Activity {
             role: Some(role),
-            ..Doing::default()
+            ..Activity::default()
         };
-        let standing = Standing {
-            doing,
+        let summary = NodeSummary {
+            activity,
             term,
             last_term,
             committed_term,
-            ..Standing::default()
+            ..NodeSummary::default()
         };
-        Known {
-            standing,
+        ObservedNode {
+            summary,
             last,
             committed,
         }
     }
 
     #[test]
-    fn terms_and_places_count_by_their_order_alone() {
+    fn only_the_order_of_terms_and_positions_matters() {
         let early = relations(
-            &known(Role::Leader, 4, (2, 9), (2, 9)),
-            &known(Role::Follower, 3, (1, 7), (1, 5)),
+            &observed(Role::Leader, 4, (2, 9), (2, 9)),
+            &observed(Role::Follower, 3, (1, 7), (1, 5)),
         );
         let late = relations(
-            &known(Role::Leader, 40, (31, 900), (31, 900)),
-            &known(Role::Follower, 35, (12, 70), (12, 50)),
+            &observed(Role::Leader, 40, (31, 900), (31, 900)),
+            &observed(Role::Follower, 35, (12, 70), (12, 50)),
         );
         assert_eq!(early, late);
         // Figure 8 of the Raft paper: the follower has an entry from a later term than the leader's last
         // committed entry.
         let overtaken = relations(
-            &known(Role::Leader, 4, (2, 9), (2, 9)),
-            &known(Role::Follower, 3, (3, 7), (1, 5)),
+            &observed(Role::Leader, 4, (2, 9), (2, 9)),
+            &observed(Role::Follower, 3, (3, 7), (1, 5)),
         );
         assert_ne!(early, overtaken);
     }

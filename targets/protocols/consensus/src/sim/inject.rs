@@ -1,13 +1,13 @@
 //! Injects and heals faults.
 
-use crate::sim::begin::HEALTHY_SYNC_US;
 use crate::sim::clients::Clients;
 use crate::sim::faults::{FaultKind, FaultRecord, PlannedFault, cut_pairs};
+use crate::sim::initial::HEALTHY_SYNC_US;
 use crate::sim::invariants::Broken;
-use crate::sim::luck::Matter;
 use crate::sim::network::NetworkConditions;
+use crate::sim::random::StreamId;
 use crate::sim::script::{Blow, Struck};
-use crate::sim::world::{Administration, Event, Input, Simulated, World};
+use crate::sim::world::{AdminRequest, Event, Input, Simulated, World};
 use crate::{NodeId, StateMachine};
 
 impl<P, S, C> World<'_, P, S, C>
@@ -16,7 +16,7 @@ where
     S: StateMachine + Clone,
     C: Clients<P::ReadMode> + ?Sized,
 {
-    pub(super) fn strike(&mut self, fault: PlannedFault) -> Result<(), Broken> {
+    pub(super) fn inject(&mut self, fault: PlannedFault) -> Result<(), Broken> {
         let nodes = match fault.kind {
             FaultKind::IsolateOne
             | FaultKind::IsolateLeader
@@ -36,10 +36,10 @@ where
             | FaultKind::CrashNewLeader
             | FaultKind::IsolateChanger
             | FaultKind::BlinkVoter => {
-                unreachable!("these lie in wait, and are in no plan")
+                unreachable!("triggered faults are never in the plan")
             }
             FaultKind::TransferLeadership | FaultKind::ChangeMembers => self.reconfigure(fault)?,
-            FaultKind::Betray => self.betray(fault),
+            FaultKind::Betray => self.inject_byzantine(fault),
         };
         self.record_fault(fault, nodes);
         Ok(())
@@ -59,36 +59,37 @@ where
 
     /// Called when `node` was elected or may be about to vote. Schedules the run's triggered fault if it
     /// matches.
-    pub(super) fn spring(&mut self, waits_for_it: impl Fn(FaultKind) -> bool, node: NodeId) {
-        if let Some(kind) = self.temper.ambush.filter(|kind| waits_for_it(*kind)) {
-            self.lie_in_wait(kind, node);
+    pub(super) fn trigger(&mut self, is_triggered: impl Fn(FaultKind) -> bool, node: NodeId) {
+        if let Some(kind) = self.triggers.ambush.filter(|kind| is_triggered(*kind)) {
+            self.schedule_triggered(kind, node);
         }
     }
 
     /// Schedules a fault on `node` after a short random delay, or randomly skips it.
-    fn lie_in_wait(&mut self, kind: FaultKind, node: NodeId) {
-        const MOMENTS_US: [u64; 3] = [500, 5_000, 50_000];
+    fn schedule_triggered(&mut self, kind: FaultKind, node: NodeId) {
+        const DELAYS_US: [u64; 3] = [500, 5_000, 50_000];
         const LENGTHS_US: [u64; 3] = [20_000, 300_000, 1_000_000];
-        let mut luck = self.luck.of(Matter::Faults);
+        let mut random = self.random.of(StreamId::Faults);
         let mut below = |bounds: &[u64]| {
-            let bound = bounds[luck.next_u32() as usize % bounds.len()];
-            luck.next_u64() % bound
+            let bound = bounds[random.next_u32() as usize % bounds.len()];
+            random.next_u64() % bound
         };
-        let (moment_us, lasts_us) = (below(&MOMENTS_US), 1_000 + below(&LENGTHS_US));
+        let (delay_us, lasts_us) = (below(&DELAYS_US), 1_000 + below(&LENGTHS_US));
         // A cluster would make no progress if every leader were hit. Faults on voters are never skipped.
-        let spared = kind != FaultKind::BlinkVoter && luck.next_u32().is_multiple_of(2);
-        if !self.healed && !spared {
+        let skipped = kind != FaultKind::BlinkVoter && random.next_u32().is_multiple_of(2);
+        if !self.healed && !skipped {
             let fault = PlannedFault {
-                at_us: self.now_us + moment_us,
+                at_us: self.now_us + delay_us,
                 lasts_us,
                 kind,
             };
-            self.queue.put(fault.at_us, Event::Ambush { fault, node });
+            self.queue
+                .put(fault.at_us, Event::InjectTriggered { fault, node });
         }
     }
 
     /// Injects a fault that `node` triggered.
-    pub(super) fn ambush(&mut self, fault: PlannedFault, node: NodeId) {
+    pub(super) fn inject_triggered(&mut self, fault: PlannedFault, node: NodeId) {
         if self.healed {
             return;
         }
@@ -104,19 +105,19 @@ where
     fn blink(&mut self, node: NodeId) -> Vec<NodeId> {
         const BACK_WITHIN_US: u64 = 1_000;
         self.crash(node);
-        let lasts_us = 1 + self.luck.of(Matter::Faults).next_u64() % BACK_WITHIN_US;
-        self.back_after(node, lasts_us);
+        let lasts_us = 1 + self.random.of(StreamId::Faults).next_u64() % BACK_WITHIN_US;
+        self.restart_after(node, lasts_us);
         vec![node]
     }
 
     /// Schedules the restart of a crashed node.
-    fn back_after(&mut self, node: NodeId, lasts_us: u64) {
-        self.note(lasts_us, Blow::Crash(node));
+    fn restart_after(&mut self, node: NodeId, lasts_us: u64) {
+        self.record_scripted(lasts_us, Blow::Crash(node));
         self.queue.put(self.now_us + lasts_us, Event::Restart { node });
     }
 
     /// Records a fault that is injected now.
-    fn note(&mut self, lasts_us: u64, blow: Blow) {
+    fn record_scripted(&mut self, lasts_us: u64, blow: Blow) {
         self.struck.push(Struck {
             at_us: self.now_us,
             lasts_us,
@@ -125,7 +126,7 @@ where
     }
 
     /// Injects a fault from a script.
-    pub(super) fn strike_again(&mut self, struck: &Struck) -> Result<(), Broken> {
+    pub(super) fn inject_scripted(&mut self, struck: &Struck) -> Result<(), Broken> {
         let lasts_us = struck.lasts_us;
         self.trace
             .line(self.now_us, format_args!("fault {:?}", struck.blow));
@@ -133,37 +134,37 @@ where
             Blow::Cut(pairs) => self.cut_pairs(pairs.clone(), lasts_us),
             Blow::Crash(node) => {
                 self.crash(*node);
-                self.back_after(*node, lasts_us);
+                self.restart_after(*node, lasts_us);
             }
-            Blow::Pause(node) => self.stand_still(*node, lasts_us),
+            Blow::Pause(node) => self.pause_node(*node, lasts_us),
             Blow::Hold(node) => self.hold(*node, lasts_us),
             Blow::Lie(node) => self.lie(*node, lasts_us),
-            Blow::Transfer(to) => self.administer(Administration::Transfer(*to))?,
-            Blow::Members(members) => self.administer(Administration::ChangeMembers(members.clone()))?,
+            Blow::Transfer(to) => self.administer(AdminRequest::Transfer(*to))?,
+            Blow::Members(members) => self.administer(AdminRequest::ChangeMembers(members.clone()))?,
         }
         Ok(())
     }
 
-    fn shuffled(&mut self, matter: Matter) -> Vec<NodeId> {
+    fn shuffled(&mut self, stream_id: StreamId) -> Vec<NodeId> {
         let mut ids: Vec<_> = self.nodes.iter().map(|node| node.id).collect();
-        let mut luck = self.luck.of(matter);
+        let mut random = self.random.of(stream_id);
         for place in (1..ids.len()).rev() {
-            ids.swap(place, luck.next_u32() as usize % (place + 1));
+            ids.swap(place, random.next_u32() as usize % (place + 1));
         }
         ids
     }
 
     fn leader_or_random(&mut self) -> NodeId {
-        let random = self.shuffled(Matter::Faults)[0];
+        let random = self.shuffled(StreamId::Faults)[0];
         self.current_leader().unwrap_or(random)
     }
 
     /// Partitions the network, replacing any earlier partition.
     fn cut(&mut self, fault: PlannedFault) -> Vec<NodeId> {
-        let (shuffled, leader) = (self.shuffled(Matter::Faults), self.current_leader());
-        let (about, pairs) = cut_pairs(fault.kind, &shuffled, leader);
+        let (shuffled, leader) = (self.shuffled(StreamId::Faults), self.current_leader());
+        let (targets, pairs) = cut_pairs(fault.kind, &shuffled, leader);
         self.cut_pairs(pairs, fault.lasts_us);
-        about
+        targets
     }
 
     fn cut_pairs(&mut self, pairs: Vec<(NodeId, NodeId)>, lasts_us: u64) {
@@ -178,11 +179,11 @@ where
                 partition: self.partition,
             },
         );
-        self.note(lasts_us, Blow::Cut(pairs));
+        self.record_scripted(lasts_us, Blow::Cut(pairs));
     }
 
     fn crash_some(&mut self, fault: PlannedFault) -> Vec<NodeId> {
-        let shuffled = self.shuffled(Matter::Faults);
+        let shuffled = self.shuffled(StreamId::Faults);
         let nodes = match fault.kind {
             FaultKind::CrashLeader | FaultKind::CrashNewLeader => vec![self.leader_or_random()],
             FaultKind::CrashOne => shuffled[..1].to_vec(),
@@ -192,8 +193,8 @@ where
         for node in &nodes {
             self.crash(*node);
             // Stagger the restarts.
-            let apart_us = self.luck.of(Matter::Faults).next_u64() % 200_000;
-            self.back_after(*node, fault.lasts_us + apart_us);
+            let apart_us = self.random.of(StreamId::Faults).next_u64() % 200_000;
+            self.restart_after(*node, fault.lasts_us + apart_us);
         }
         nodes
     }
@@ -201,22 +202,22 @@ where
     fn pause(&mut self, fault: PlannedFault) -> Vec<NodeId> {
         let id = match fault.kind {
             FaultKind::PauseLeader => self.leader_or_random(),
-            _ => self.shuffled(Matter::Faults)[0],
+            _ => self.shuffled(StreamId::Faults)[0],
         };
-        self.stand_still(id, fault.lasts_us);
+        self.pause_node(id, fault.lasts_us);
         vec![id]
     }
 
-    fn stand_still(&mut self, id: NodeId, lasts_us: u64) {
+    fn pause_node(&mut self, id: NodeId, lasts_us: u64) {
         self.node(id).paused_until_us = self.now_us + lasts_us;
-        self.note(lasts_us, Blow::Pause(id));
+        self.record_scripted(lasts_us, Blow::Pause(id));
     }
 
     /// Delays a node's outgoing messages.
     fn hold_back(&mut self, fault: PlannedFault) -> Vec<NodeId> {
         let id = match fault.kind {
             FaultKind::HoldLeader => self.leader_or_random(),
-            _ => self.shuffled(Matter::Faults)[0],
+            _ => self.shuffled(StreamId::Faults)[0],
         };
         self.hold(id, fault.lasts_us);
         vec![id]
@@ -224,13 +225,13 @@ where
 
     fn hold(&mut self, id: NodeId, lasts_us: u64) {
         self.network.hold(id, self.now_us + lasts_us);
-        self.note(lasts_us, Blow::Hold(id));
+        self.record_scripted(lasts_us, Blow::Hold(id));
     }
 
     /// Starts a Byzantine fault. The same nodes are Byzantine throughout a run.
-    fn betray(&mut self, fault: PlannedFault) -> Vec<NodeId> {
+    fn inject_byzantine(&mut self, fault: PlannedFault) -> Vec<NodeId> {
         if self.traitors.is_empty() {
-            let mut voters = self.shuffled(Matter::Faults);
+            let mut voters = self.shuffled(StreamId::Faults);
             voters.retain(|id| id.0 <= self.config.nodes);
             voters.truncate(self.config.traitors.into());
             self.traitors = voters;
@@ -243,8 +244,8 @@ where
     }
 
     fn lie(&mut self, id: NodeId, lasts_us: u64) {
-        self.node(id).lies_until_us = self.now_us + lasts_us;
-        self.note(lasts_us, Blow::Lie(id));
+        self.node(id).byzantine_until_us = self.now_us + lasts_us;
+        self.record_scripted(lasts_us, Blow::Lie(id));
     }
 
     /// Slows one clock and speeds up the others, within the bound.
@@ -258,10 +259,10 @@ where
             };
             self.node(id).clock.set_rate(now_us, rate_ppm);
             // A wake-up that was scheduled for a slower clock is too late for a faster one.
-            if let Some(life) = &mut self.node(id).life {
-                life.wake_at_us = u64::MAX;
+            if let Some(process) = &mut self.node(id).process {
+                process.wake_at_us = u64::MAX;
             }
-            self.look_at(id)?;
+            self.after_step(id)?;
         }
         Ok(())
     }
@@ -270,41 +271,41 @@ where
         if self.current_leader().is_none() {
             return Ok(Vec::new());
         }
-        let mut nodes = self.shuffled(Matter::Faults);
-        let administration = match fault.kind {
+        let mut nodes = self.shuffled(StreamId::Faults);
+        let admin_request = match fault.kind {
             FaultKind::TransferLeadership => {
                 nodes.truncate(1);
-                Administration::Transfer(nodes[0])
+                AdminRequest::Transfer(nodes[0])
             }
             _ => {
                 // At least three stay, so that a crash is survivable.
-                let least = nodes.len().min(3);
-                let luck = self.luck.of(Matter::Faults).next_u32();
-                let stay = least + luck as usize % (nodes.len() - least + 1);
+                let min_members = nodes.len().min(3);
+                let random = self.random.of(StreamId::Faults).next_u32();
+                let stay = min_members + random as usize % (nodes.len() - min_members + 1);
                 nodes.truncate(stay);
-                Administration::ChangeMembers(nodes.clone())
+                AdminRequest::ChangeMembers(nodes.clone())
             }
         };
         let leader = self.current_leader();
-        self.administer(administration)?;
-        let is_awaited = self.temper.isolates_changers && fault.kind == FaultKind::ChangeMembers;
+        self.administer(admin_request)?;
+        let is_awaited = self.triggers.isolates_changers && fault.kind == FaultKind::ChangeMembers;
         if let Some(leader) = leader.filter(|_| is_awaited) {
-            self.lie_in_wait(FaultKind::IsolateChanger, leader);
+            self.schedule_triggered(FaultKind::IsolateChanger, leader);
         }
         Ok(nodes)
     }
 
     /// Sends an administrative request to the leader, if there is one and it is not paused.
-    fn administer(&mut self, administration: Administration) -> Result<(), Broken> {
-        self.note(
+    fn administer(&mut self, admin_request: AdminRequest) -> Result<(), Broken> {
+        self.record_scripted(
             0,
-            match &administration {
-                Administration::Transfer(to) => Blow::Transfer(*to),
-                Administration::ChangeMembers(members) => Blow::Members(members.clone()),
+            match &admin_request {
+                AdminRequest::Transfer(to) => Blow::Transfer(*to),
+                AdminRequest::ChangeMembers(members) => Blow::Members(members.clone()),
             },
         );
         match self.current_leader() {
-            Some(leader) if self.paused(leader).is_none() => self.step(leader, Input::Admin(administration)),
+            Some(leader) if self.paused(leader).is_none() => self.step(leader, Input::Admin(admin_request)),
             _ => Ok(()),
         }
     }
@@ -316,9 +317,9 @@ where
         self.network.conditions = NetworkConditions::HEALTHY;
         self.sync_us_max = HEALTHY_SYNC_US;
         self.healed = true;
-        for id in self.shuffled(Matter::Healing) {
+        for id in self.shuffled(StreamId::Healing) {
             self.node(id).paused_until_us = 0;
-            self.node(id).lies_until_us = 0;
+            self.node(id).byzantine_until_us = 0;
             self.network.hold(id, self.now_us);
             self.queue.put(self.now_us, Event::Restart { node: id });
         }

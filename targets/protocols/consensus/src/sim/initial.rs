@@ -6,9 +6,9 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use crate::sim::config::SimConfig;
-use crate::sim::faults::{Nemesis, PlannedFault, Temper, plan_faults};
-use crate::sim::luck::{Chance, Luck, Tape};
+use crate::sim::faults::{Nemesis, PlannedFault, Triggers, plan_faults};
 use crate::sim::network::NetworkConditions;
+use crate::sim::random::{Chance, Randomness, Tape};
 use crate::sim::script::{ClockStart, Script};
 
 /// The maximum sync latency of a healthy disk, in microseconds.
@@ -16,29 +16,29 @@ pub(super) const HEALTHY_SYNC_US: u64 = 300;
 /// The maximum sync latencies that a run chooses from.
 const SYNC_US: [u64; 3] = [HEALTHY_SYNC_US, 2_000, 30_000];
 /// Clients start no earlier than this, because the cluster needs a leader first.
-const FIRST_ASK_US: u64 = 100_000;
+const FIRST_REQUEST_US: u64 = 100_000;
 
 /// Everything that is decided before a run starts.
-pub(super) struct Beginning {
+pub(super) struct InitialConditions {
     /// The run's script. In a generated run, the faults are in `planned` instead.
     pub(super) script: Script,
     /// Faults whose targets are chosen at injection time.
     pub(super) planned: Vec<PlannedFault>,
-    pub(super) temper: Temper,
+    pub(super) triggers: Triggers,
     /// The time of each client's first request, in a generated run.
-    pub(super) asks_us: Vec<u64>,
-    pub(super) luck: Luck,
+    pub(super) first_request_us: Vec<u64>,
+    pub(super) random: Randomness,
 }
 
-impl Beginning {
+impl InitialConditions {
     /// Generates the initial conditions from a seed, for `threads` client threads.
-    pub(super) fn draw(seed: u64, config: &SimConfig, threads: usize) -> Self {
+    pub(super) fn generate(seed: u64, config: &SimConfig, threads: usize) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let conditions = match config.nemesis.contains(&Nemesis::Partition) {
-            true => NetworkConditions::draw(&mut rng),
-            false => NetworkConditions::draw(&mut rng).lossless(),
+            true => NetworkConditions::generate(&mut rng),
+            false => NetworkConditions::generate(&mut rng).lossless(),
         };
-        let temper = Temper::draw(&mut rng, &config.nemesis);
+        let triggers = Triggers::generate(&mut rng, &config.nemesis);
         let drift_ppm = match config.nemesis.contains(&Nemesis::Clock) {
             true => config.clock_drift_ppm,
             false => 0,
@@ -47,14 +47,14 @@ impl Beginning {
             .map(|_| clock(&mut rng, drift_ppm))
             .collect();
         let planned = plan_faults(&mut rng, config.safety_us, &config.nemesis);
-        let ask_us = |_| FIRST_ASK_US + rng.next_u64() % (config.think_us_max + 1);
-        let asks_us = (0..threads).map(ask_us).collect();
+        let request_us = |_| FIRST_REQUEST_US + rng.next_u64() % (config.think_us_max + 1);
+        let first_request_us = (0..threads).map(request_us).collect();
         let sync_us_max = SYNC_US[rng.next_u32() as usize % SYNC_US.len()];
         let script = Script {
             conditions,
             sync_us_max,
             clocks,
-            slow_leaders: temper.slow_leaders,
+            slow_leaders: triggers.slow_leaders,
             faults: Vec::new(),
             heal_us: config.safety_us,
             chance: Chance { tape: None, seed },
@@ -63,9 +63,9 @@ impl Beginning {
         Self {
             script,
             planned,
-            temper,
-            asks_us,
-            luck: Luck::Drawn {
+            triggers,
+            first_request_us,
+            random: Randomness::Generated {
                 rng: Box::new(rng),
                 tape,
             },
@@ -76,32 +76,35 @@ impl Beginning {
     pub(super) fn of(script: &Script) -> Self {
         Self {
             planned: Vec::new(),
-            temper: Temper {
+            triggers: Triggers {
                 ambush: None,
                 isolates_changers: false,
                 slow_leaders: script.slow_leaders,
             },
-            asks_us: Vec::new(),
-            luck: Luck::played(script.chance.clone()),
+            first_request_us: Vec::new(),
+            random: Randomness::replayed(script.chance.clone()),
             script: script.clone(),
         }
     }
 
     /// The time of a thread's first request.
-    pub(super) fn asks_us(&self, thread: usize) -> u64 {
-        self.asks_us.get(thread).copied().unwrap_or(FIRST_ASK_US)
+    pub(super) fn first_request_us(&self, thread: usize) -> u64 {
+        self.first_request_us
+            .get(thread)
+            .copied()
+            .unwrap_or(FIRST_REQUEST_US)
     }
 }
 
 /// The initial conditions that a seed generates for `threads` client threads, as labels such as `loss 1000`.
 #[must_use]
 pub fn features(seed: u64, config: &SimConfig, threads: usize) -> Vec<String> {
-    let Beginning {
+    let InitialConditions {
         script,
         planned,
-        temper,
+        triggers,
         ..
-    } = Beginning::draw(seed, config, threads);
+    } = InitialConditions::generate(seed, config, threads);
     let network = script.conditions;
     let mut features = vec![
         format!("delay {}", network.delay_us_max),
@@ -110,9 +113,9 @@ pub fn features(seed: u64, config: &SimConfig, threads: usize) -> Vec<String> {
         format!("loss {}", network.loss_ppm),
         format!("duplication {}", network.duplication_ppm),
         format!("sync {}", script.sync_us_max),
-        format!("ambush {:?}", temper.ambush),
-        format!("isolates changers {}", temper.isolates_changers),
-        format!("slow leaders {}", temper.slow_leaders),
+        format!("ambush {:?}", triggers.ambush),
+        format!("isolates changers {}", triggers.isolates_changers),
+        format!("slow leaders {}", triggers.slow_leaders),
         format!("faults up to {}", planned.len().next_power_of_two()),
     ];
     let kinds = planned.iter().map(|fault| format!("{:?}", fault.kind));
