@@ -40,11 +40,11 @@ impl Paxos {
             self.promise(ballot);
             self.become_follower(None);
         }
-        self.tell_promise(from, ballot, first);
+        self.send_promise(from, ballot, first);
     }
 
     /// Sends a `Promise` with the previously accepted proposals, once it is durable.
-    pub(crate) fn tell_promise(&mut self, to: NodeId, ballot: Ballot, first: Slot) {
+    pub(crate) fn send_promise(&mut self, to: NodeId, ballot: Ballot, first: Slot) {
         let log = &self.acceptor.log;
         let promise = Message::Promise {
             ballot,
@@ -73,15 +73,18 @@ impl Paxos {
         for (slot, value) in (first.0..).map(Slot).zip(values) {
             self.accept(slot, Vote { ballot, value });
         }
-        self.tell_accepted(from, ballot, first, count);
-        self.hear_chosen(ballot, chosen);
+        self.send_accepted(from, ballot, first, count);
+        self.on_chosen(ballot, chosen);
     }
 
     /// Accepts a value, unless the slot is compacted, known to be chosen, or already accepted in this ballot.
     pub(crate) fn accept(&mut self, slot: Slot, vote: Vote) {
         let log = &mut self.acceptor.log;
-        let held = log.get(slot).map(|held| held.vote.ballot);
-        if slot <= log.base() || held.is_some_and(|held| held == vote.ballot || held == Ballot::CHOSEN) {
+        let accepted_in = log.get(slot).map(|entry| entry.vote.ballot);
+        if slot <= log.base()
+            || accepted_in
+                .is_some_and(|accepted_in| accepted_in == vote.ballot || accepted_in == Ballot::CHOSEN)
+        {
             return;
         }
         let record = |vote| Record::Accepted { slot, vote };
@@ -97,7 +100,7 @@ impl Paxos {
     }
 
     /// Sends `Accepted` once the values are durable.
-    pub(crate) fn tell_accepted(&mut self, to: NodeId, ballot: Ballot, first: Slot, count: usize) {
+    pub(crate) fn send_accepted(&mut self, to: NodeId, ballot: Ballot, first: Slot, count: usize) {
         let accepted = Message::Accepted { ballot, first, count };
         if self.is(Mutant::AcceptedBeforeSync) {
             self.out.send_without_disk(to, accepted);

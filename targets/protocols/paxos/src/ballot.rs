@@ -12,9 +12,9 @@ impl Ballot {
     /// that proposers prefer it to any other.
     pub const CHOSEN: Self = Self(u64::MAX);
 
-    /// The next ballot that belongs to the member with zero-based index `place`, out of `members`.
-    pub(crate) fn next_of(self, place: u64, members: u64) -> Self {
-        let turn = self.0 / members * members + place + 1;
+    /// The next ballot that belongs to the member with zero-based index `member_index`, out of `members`.
+    pub(crate) fn next_for(self, member_index: u64, members: u64) -> Self {
+        let turn = self.0 / members * members + member_index + 1;
         Self(if turn > self.0 { turn } else { turn + members })
     }
 }
@@ -26,15 +26,20 @@ mod tests {
     #[test]
     fn no_two_members_share_a_ballot() {
         for members in 1..=5 {
-            let ballots = |place| (0..20).map(move |after| Ballot(after).next_of(place, members));
-            for place in 0..members {
-                assert!(ballots(place).zip(0..).all(|(ballot, after)| ballot.0 > after));
+            let ballots =
+                |member_index| (0..20).map(move |after| Ballot(after).next_for(member_index, members));
+            for member_index in 0..members {
                 assert!(
-                    ballots(place)
+                    ballots(member_index)
+                        .zip(0..)
+                        .all(|(ballot, after)| ballot.0 > after)
+                );
+                assert!(
+                    ballots(member_index)
                         .zip(0..)
                         .all(|(ballot, after)| ballot.0 <= after + members)
                 );
-                assert!(ballots(place).all(|ballot| (ballot.0 - 1) % members == place));
+                assert!(ballots(member_index).all(|ballot| (ballot.0 - 1) % members == member_index));
             }
         }
     }

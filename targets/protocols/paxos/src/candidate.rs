@@ -31,7 +31,7 @@ impl Candidate {
     }
 
     /// Records a promise.
-    fn note(&mut self, from: NodeId, base: Slot, votes: Vec<(Slot, Vote)>, mutant: Option<Mutant>) {
+    fn record_promise(&mut self, from: NodeId, base: Slot, votes: Vec<(Slot, Vote)>, mutant: Option<Mutant>) {
         self.promised_by.insert(from);
         self.base = self.base.max(base);
         for (slot, vote) in votes {
@@ -48,12 +48,14 @@ impl Paxos {
     /// Phase 1a: starts a new ballot. `Prepare` is sent only once the ballot is durable, so that a restarted
     /// proposer never reuses it.
     pub(crate) fn campaign(&mut self) {
-        let Some(place) = self.members.iter().position(|id| *id == self.id) else {
+        let Some(member_index) = self.members.iter().position(|id| *id == self.id) else {
             return;
         };
         let ballot = match self.is(Mutant::BallotsShared) {
             true => Ballot(self.highest.0 + 1),
-            false => self.highest.next_of(place as u64, self.members.len() as u64),
+            false => self
+                .highest
+                .next_for(member_index as u64, self.members.len() as u64),
         };
         self.become_follower(None);
         self.role = RoleState::Candidate(Candidate::new(ballot));
@@ -62,7 +64,7 @@ impl Paxos {
         for id in self.others() {
             self.out.send_after(id, Message::Prepare { ballot, first });
         }
-        self.tell_promise(self.id, ballot, first);
+        self.send_promise(self.id, ballot, first);
     }
 
     pub(crate) fn on_promise(&mut self, from: NodeId, ballot: Ballot, base: Slot, votes: Vec<(Slot, Vote)>) {
@@ -72,9 +74,9 @@ impl Paxos {
         if candidate.ballot != ballot {
             return;
         }
-        candidate.note(from, base, votes, self.options.mutant);
+        candidate.record_promise(from, base, votes, self.options.mutant);
         if base > self.learner.chosen {
-            self.ask(from);
+            self.request_chosen(from);
         }
         self.lead_if_promised();
     }
@@ -101,7 +103,7 @@ impl Paxos {
         let first = self.learner.chosen.next();
         self.role = RoleState::Leader(Box::new(Leader::new(ballot, first, &self.members, self.now)));
         self.propose_accepted(first, accepted);
-        self.beat();
+        self.send_heartbeat();
         self.advance();
     }
 
@@ -113,7 +115,7 @@ impl Paxos {
             let known = self.acceptor.log.chosen(slot).cloned();
             match known.or_else(|| accepted.remove(&slot).map(|vote| vote.value)) {
                 Some(value) => self.propose(value),
-                None if self.is(Mutant::GapNotFilled) => self.pass_over_slot(),
+                None if self.is(Mutant::GapNotFilled) => self.skip_slot(),
                 None => self.propose(Value::Noop),
             }
         }

@@ -10,7 +10,7 @@ use crate::paxos::{MESSAGE_BYTES_MAX, RoleState};
 use crate::{Ballot, Paxos};
 
 /// A proposal is retransmitted to acceptors that have not responded after this many heartbeat intervals.
-const REPEAT_AFTER_HEARTBEATS: u64 = 2;
+const RETRANSMIT_AFTER_HEARTBEATS: u64 = 2;
 
 /// A ballot in phase 2.
 #[derive(Debug)]
@@ -21,18 +21,18 @@ pub(crate) struct Leader {
     /// The first slot whose value has not been sent to the others.
     unsent: Slot,
     /// The proposals that are not yet chosen, by slot.
-    open: BTreeMap<Slot, Open>,
+    open: BTreeMap<Slot, Proposal>,
     /// The end of the chosen prefix, as last announced to the other nodes.
-    told: Slot,
+    announced: Slot,
     /// When each member last responded.
-    heard: BTreeMap<NodeId, Time>,
+    last_contact: BTreeMap<NodeId, Time>,
     pub(crate) next_heartbeat: Time,
-    pub(crate) taken: TakenRequests,
+    pub(crate) forwarded: TakenRequests,
 }
 
 /// A proposal that is not known to be chosen.
 #[derive(Debug)]
-struct Open {
+struct Proposal {
     accepted_by: Vec<NodeId>,
     since: Time,
 }
@@ -45,10 +45,10 @@ impl Leader {
             next: first,
             unsent: first,
             open: BTreeMap::new(),
-            told: Slot(first.0 - 1),
-            heard: members.iter().map(|id| (*id, now)).collect(),
+            announced: Slot(first.0 - 1),
+            last_contact: members.iter().map(|id| (*id, now)).collect(),
             next_heartbeat: now,
-            taken: TakenRequests::default(),
+            forwarded: TakenRequests::default(),
         }
     }
 
@@ -56,7 +56,7 @@ impl Leader {
     fn open_slot(&mut self, now: Time) -> Slot {
         let slot = self.next;
         self.next = slot.next();
-        let open = Open {
+        let open = Proposal {
             accepted_by: Vec::new(),
             since: now,
         };
@@ -66,7 +66,7 @@ impl Leader {
 
     /// Records that a member accepted `count` slots from `first` on. Returns the slots that this makes
     /// chosen.
-    fn note_accepted(
+    fn record_accepted(
         &mut self,
         from: NodeId,
         first: Slot,
@@ -91,18 +91,18 @@ impl Leader {
     /// The first run of consecutive slots, at or after `from`, that `member` has not accepted within
     /// `after_us`. Returns its start and exclusive end.
     fn overdue_at(&self, member: NodeId, from: Slot, now: Time, after_us: u64) -> Option<(Slot, Slot)> {
-        let is_overdue = |open: &Open| now.micros_since(open.since) >= after_us;
-        let lacks = |open: &Open| is_overdue(open) && !open.accepted_by.contains(&member);
+        let is_overdue = |open: &Proposal| now.micros_since(open.since) >= after_us;
+        let lacks = |open: &Proposal| is_overdue(open) && !open.accepted_by.contains(&member);
         let mut overdue = self
             .open
             .range(from..)
             .filter(|(_, open)| lacks(open))
             .map(|(slot, _)| *slot);
         let first = overdue.next()?;
-        let in_a_row = overdue
+        let consecutive = overdue
             .zip(first.0 + 1..)
             .take_while(|(slot, next)| slot.0 == *next);
-        Some((first, first.plus(1 + in_a_row.count())))
+        Some((first, first.plus(1 + consecutive.count())))
     }
 }
 
@@ -118,7 +118,7 @@ impl Paxos {
     }
 
     /// For a mutant: skips the next slot without proposing.
-    pub(crate) fn pass_over_slot(&mut self) {
+    pub(crate) fn skip_slot(&mut self) {
         if let RoleState::Leader(leader) = &mut self.role {
             leader.next = leader.next.next();
         }
@@ -141,20 +141,20 @@ impl Paxos {
     }
 
     pub(crate) fn on_accepted(&mut self, from: NodeId, ballot: Ballot, first: Slot, count: usize) {
-        let enough = self.enough_members();
+        let quorum_size = self.quorum_size();
         let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
         if leader.ballot != ballot {
             return;
         }
-        leader.heard.insert(from, self.now);
+        leader.last_contact.insert(from, self.now);
         let quorum = Quorum {
             incoming: &self.members,
             outgoing: &[],
         };
-        let is_majority = |by: &[NodeId]| quorum.is_reached_by(enough, |id| by.contains(&id));
-        for slot in leader.note_accepted(from, first, count, is_majority) {
+        let is_majority = |by: &[NodeId]| quorum.is_reached_by(quorum_size, |id| by.contains(&id));
+        for slot in leader.record_accepted(from, first, count, is_majority) {
             self.acceptor.log.mark_chosen(slot);
         }
         self.advance();
@@ -164,7 +164,7 @@ impl Paxos {
         if let RoleState::Leader(leader) = &mut self.role
             && leader.ballot == ballot
         {
-            leader.heard.insert(from, self.now);
+            leader.last_contact.insert(from, self.now);
         }
     }
 
@@ -177,33 +177,33 @@ impl Paxos {
             return;
         }
         let timeout = self.options.leader_quorum_timeout_us;
-        let answers = |id: NodeId| {
-            let heard = leader.heard.get(&id);
-            id == self.id || heard.is_some_and(|at| self.now.micros_since(*at) < timeout)
+        let is_responsive = |id: NodeId| {
+            let last_contact = leader.last_contact.get(&id);
+            id == self.id || last_contact.is_some_and(|at| self.now.micros_since(*at) < timeout)
         };
-        if self.is_majority(answers) {
-            self.beat();
-            self.repeat_proposals();
+        if self.is_majority(is_responsive) {
+            self.send_heartbeat();
+            self.retransmit_proposals();
         } else {
             self.become_follower(None);
         }
     }
 
     /// Sends a heartbeat.
-    pub(crate) fn beat(&mut self) {
+    pub(crate) fn send_heartbeat(&mut self) {
         let (chosen, interval) = (self.learner.chosen, self.options.heartbeat_interval_us);
         let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
         leader.next_heartbeat = self.now.plus_micros(interval);
         let ballot = leader.ballot;
-        self.tell_others(&Message::Heartbeat { ballot, chosen });
+        self.broadcast(&Message::Heartbeat { ballot, chosen });
     }
 
     /// Retransmits all overdue proposals to each member. Sending only one message per heartbeat would make a
     /// healed cluster slow to recover.
-    fn repeat_proposals(&mut self) {
-        let after_us = REPEAT_AFTER_HEARTBEATS * self.options.heartbeat_interval_us;
+    fn retransmit_proposals(&mut self) {
+        let after_us = RETRANSMIT_AFTER_HEARTBEATS * self.options.heartbeat_interval_us;
         let chosen = self.learner.chosen;
         for id in self.others() {
             let mut from = chosen.next();
@@ -226,12 +226,12 @@ impl Paxos {
 
     /// The values proposed in `first..end`, limited to what fits in one message.
     fn proposed(&self, first: Slot, end: Slot) -> Vec<Value> {
-        let most = self.options.message_slots_max;
-        self.acceptor.log.values(first, end, most, MESSAGE_BYTES_MAX)
+        let max_slots = self.options.message_slots_max;
+        self.acceptor.log.values(first, end, max_slots, MESSAGE_BYTES_MAX)
     }
 
     /// Sends new proposals. If there are none, announces newly chosen slots.
-    pub(crate) fn tell_news(&mut self) {
+    pub(crate) fn send_updates(&mut self) {
         let chosen = self.learner.chosen;
         while let RoleState::Leader(leader) = &self.role
             && leader.unsent < leader.next
@@ -240,26 +240,26 @@ impl Paxos {
             let values = self.proposed(first, leader.next);
             let count = values.len();
             if count > 0 {
-                self.tell_others(&Message::Accept {
+                self.broadcast(&Message::Accept {
                     ballot,
                     first,
                     values,
                     chosen,
                 });
-                self.tell_accepted(self.id, ballot, first, count);
+                self.send_accepted(self.id, ballot, first, count);
             }
             if let RoleState::Leader(leader) = &mut self.role {
                 // Only a mutant leaves a slot without a value.
                 leader.unsent = first.plus(count.max(1));
-                leader.told = chosen;
+                leader.announced = chosen;
             }
         }
         if let RoleState::Leader(leader) = &mut self.role
-            && leader.told < chosen
+            && leader.announced < chosen
         {
-            leader.told = chosen;
+            leader.announced = chosen;
             let ballot = leader.ballot;
-            self.tell_others(&Message::Chosen { ballot, chosen });
+            self.broadcast(&Message::Chosen { ballot, chosen });
         }
     }
 }
@@ -276,12 +276,12 @@ mod tests {
             leader.open_slot(Time(0));
         }
         let majority = |by: &[NodeId]| by.len() >= 2;
-        assert!(leader.note_accepted(NodeId(1), Slot(5), 3, majority).is_empty());
+        assert!(leader.record_accepted(NodeId(1), Slot(5), 3, majority).is_empty());
         assert!(
-            leader.note_accepted(NodeId(1), Slot(5), 3, majority).is_empty(),
-            "told twice"
+            leader.record_accepted(NodeId(1), Slot(5), 3, majority).is_empty(),
+            "a duplicate acceptance"
         );
-        assert_eq!(leader.note_accepted(NodeId(2), Slot(6), 1, majority), [Slot(6)]);
+        assert_eq!(leader.record_accepted(NodeId(2), Slot(6), 1, majority), [Slot(6)]);
         assert_eq!(
             leader.overdue_at(NodeId(3), Slot(1), Time(9), 9),
             Some((Slot(5), Slot(6))),
@@ -298,7 +298,7 @@ mod tests {
             "too early"
         );
         assert_eq!(
-            leader.note_accepted(NodeId(3), Slot(1), 9, majority),
+            leader.record_accepted(NodeId(3), Slot(1), 9, majority),
             [Slot(5), Slot(7)]
         );
     }

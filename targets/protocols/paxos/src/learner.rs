@@ -11,7 +11,7 @@ use crate::snapshot::IncomingSnapshot;
 use crate::{Ballot, Mutant, Paxos};
 
 /// [`Message::Learn`] is retried after this many heartbeat intervals without a response.
-const ASK_AGAIN_AFTER_HEARTBEATS: u64 = 2;
+const RETRY_AFTER_HEARTBEATS: u64 = 2;
 
 #[derive(Debug, Default)]
 pub(crate) struct Learner {
@@ -20,7 +20,7 @@ pub(crate) struct Learner {
     /// Every slot up to here is applied. Only locally durable slots are applied.
     pub(crate) applied: Slot,
     /// The latest announcement from a leader: its ballot, and the end of the chosen prefix.
-    told: (Ballot, Slot),
+    announced: (Ballot, Slot),
     /// Local reads are rejected until this slot is applied. It is the last slot before the first gap in the
     /// recovered log. No earlier incarnation can have applied more, so local reads stay monotonic.
     pub(crate) floor: Slot,
@@ -29,9 +29,9 @@ pub(crate) struct Learner {
     pub(crate) incoming: Option<IncomingSnapshot>,
     pub(crate) snapshot_requested: bool,
     /// When the outstanding `Learn` request was sent.
-    pub(crate) asked_at: Option<Time>,
+    pub(crate) requested_at: Option<Time>,
     /// Only with a mutant: the slots that were skipped.
-    passed_over: BTreeSet<Slot>,
+    skipped: BTreeSet<Slot>,
 }
 
 impl Learner {
@@ -39,16 +39,16 @@ impl Learner {
     fn advance(&mut self, log: &mut Log, mutant: Option<Mutant>) {
         loop {
             let slot = self.chosen.next();
-            let Some(held) = log.get(slot).map(|held| held.vote.ballot) else {
+            let Some(accepted_in) = log.get(slot).map(|entry| entry.vote.ballot) else {
                 break;
             };
-            let (ballot, up_to) = self.told;
+            let (ballot, up_to) = self.announced;
             // A leader proposes one value per slot, and once a value is chosen, no later leader proposes
             // another.
-            let is_that = held == ballot || mutant == Some(Mutant::AnyBallotChosen);
-            if slot <= up_to && is_that {
+            let is_chosen_value = accepted_in == ballot || mutant == Some(Mutant::AnyBallotChosen);
+            if slot <= up_to && is_chosen_value {
                 log.mark_chosen(slot);
-            } else if held != Ballot::CHOSEN {
+            } else if accepted_in != Ballot::CHOSEN {
                 break;
             }
             self.chosen = slot;
@@ -59,27 +59,27 @@ impl Learner {
 
     /// Whether this node needs slots beyond its chosen prefix.
     fn is_behind(&self) -> bool {
-        self.chosen < self.told.1.max(self.floor)
+        self.chosen < self.announced.1.max(self.floor)
     }
 
-    fn note_applied(&mut self, slot: Slot) {
-        self.passed_over.remove(&slot);
-        self.passed_over.extend((self.applied.0 + 1..slot.0).map(Slot));
+    fn record_applied(&mut self, slot: Slot) {
+        self.skipped.remove(&slot);
+        self.skipped.extend((self.applied.0 + 1..slot.0).map(Slot));
         self.applied = self.applied.max(slot);
     }
 
     /// For a mutant: any unapplied chosen slot, regardless of order.
     fn next_out_of_order(&self, log: &Log) -> Option<Slot> {
         let later = self.applied.next().0..=log.last().0;
-        let mut slots = self.passed_over.iter().copied().chain(later.map(Slot));
+        let mut slots = self.skipped.iter().copied().chain(later.map(Slot));
         slots.find(|slot| log.chosen(*slot).is_some())
     }
 }
 
 impl Paxos {
     /// Handles a leader's announcement that all slots up to `chosen` are chosen.
-    pub(crate) fn hear_chosen(&mut self, ballot: Ballot, chosen: Slot) {
-        self.learner.told = self.learner.told.max((ballot, chosen));
+    pub(crate) fn on_chosen(&mut self, ballot: Ballot, chosen: Slot) {
+        self.learner.announced = self.learner.announced.max((ballot, chosen));
         self.advance();
     }
 
@@ -92,8 +92,8 @@ impl Paxos {
 
     /// Records that `value` is chosen in `slot`.
     pub(crate) fn learn(&mut self, slot: Slot, value: Value) {
-        let held = self.acceptor.log.get(slot).map(|held| &held.vote.value);
-        if held == Some(&value) {
+        let accepted = self.acceptor.log.get(slot).map(|entry| &entry.vote.value);
+        if accepted == Some(&value) {
             self.acceptor.log.mark_chosen(slot);
         } else {
             let ballot = Ballot::CHOSEN;
@@ -115,24 +115,24 @@ impl Paxos {
             Some(Mutant::AppliedOutOfOrder) => self.learner.next_out_of_order(&self.acceptor.log)?,
             _ => Some(next).filter(|next| *next <= self.learner.chosen)?,
         };
-        let held = self.acceptor.log.get(slot)?;
-        self.out.is_persisted(held.position).then_some(slot)
+        let entry = self.acceptor.log.get(slot)?;
+        self.out.is_persisted(entry.position).then_some(slot)
     }
 
     fn apply(&mut self, slot: Slot) {
-        let Some(held) = self.acceptor.log.get(slot) else {
+        let Some(entry) = self.acceptor.log.get(slot) else {
             return;
         };
-        let value = held.vote.value.clone();
-        self.learner.note_applied(slot);
-        self.note_decided(slot, &value);
+        let value = entry.vote.value.clone();
+        self.learner.record_applied(slot);
+        self.record_decided(slot, &value);
         let wants_snapshot = self.is_snapshot_due();
         if wants_snapshot && self.is(Mutant::SnapshotForgetsLast) {
             self.request_snapshot();
         }
         match value {
             Value::Command { id, command } => {
-                let origin = self.is_mine(id).then_some(id);
+                let origin = self.is_local_request(id).then_some(id);
                 let version = Version(slot.0);
                 self.out.effect(Effect::Apply {
                     version,
@@ -140,7 +140,9 @@ impl Paxos {
                     command,
                 });
             }
-            Value::Read { id, query } if self.is_mine(id) => self.out.effect(Effect::Read { id, query }),
+            Value::Read { id, query } if self.is_local_request(id) => {
+                self.out.effect(Effect::Read { id, query })
+            }
             Value::Read { .. } | Value::Noop => {}
         }
         if wants_snapshot && !self.is(Mutant::SnapshotForgetsLast) {
@@ -149,23 +151,23 @@ impl Paxos {
     }
 
     /// Requests missing chosen values from the leader.
-    pub(crate) fn ask_if_behind(&mut self, leader: NodeId) {
+    pub(crate) fn catch_up_if_behind(&mut self, leader: NodeId) {
         if self.learner.is_behind() {
-            self.ask(leader);
+            self.request_chosen(leader);
         }
     }
 
     /// Sends `Learn` to another node, unless a recent one is outstanding.
-    pub(crate) fn ask(&mut self, whom: NodeId) {
-        let patience = ASK_AGAIN_AFTER_HEARTBEATS * self.options.heartbeat_interval_us;
-        let asked_at = self.learner.asked_at;
-        if asked_at.is_some_and(|at| self.now.micros_since(at) < patience) {
+    pub(crate) fn request_chosen(&mut self, to: NodeId) {
+        let timeout_us = RETRY_AFTER_HEARTBEATS * self.options.heartbeat_interval_us;
+        let requested_at = self.learner.requested_at;
+        if requested_at.is_some_and(|at| self.now.micros_since(at) < timeout_us) {
             return;
         }
-        self.learner.asked_at = Some(self.now);
+        self.learner.requested_at = Some(self.now);
         let part = self.learner.incoming.as_ref().map(IncomingSnapshot::part);
         let (first, needs) = (self.learner.chosen.next(), self.learner.floor);
-        self.out.send(whom, Message::Learn { first, needs, part });
+        self.out.send(to, Message::Learn { first, needs, part });
     }
 
     /// Handles `Learn`. Any node can respond.
@@ -173,11 +175,11 @@ impl Paxos {
         self.fill_up_to(needs);
         let log = &self.acceptor.log;
         if first <= log.base() {
-            self.send_snapshot_piece(from, part);
+            self.send_snapshot_chunk(from, part);
             return;
         }
-        let most = self.options.message_slots_max;
-        let values = log.values(first, self.learner.chosen.next(), most, MESSAGE_BYTES_MAX);
+        let max_slots = self.options.message_slots_max;
+        let values = log.values(first, self.learner.chosen.next(), max_slots, MESSAGE_BYTES_MAX);
         if !values.is_empty() {
             self.out.send(from, Message::Learned { first, values });
         }
@@ -193,8 +195,8 @@ impl Paxos {
         self.advance();
         // A duplicate response makes no progress, and must not trigger another request.
         if self.learner.chosen > before {
-            self.learner.asked_at = None;
-            self.ask_if_behind(from);
+            self.learner.requested_at = None;
+            self.catch_up_if_behind(from);
         }
     }
 }

@@ -10,14 +10,14 @@ use crate::message::{Slot, Snapshot, Value, Vote};
 pub(crate) struct Log {
     /// The slots up to here have been compacted.
     base: Slot,
-    held: BTreeMap<Slot, Held>,
+    entries: BTreeMap<Slot, Entry>,
     /// Covers all slots up to its own, which is `base` or later.
     snapshot: Option<Snapshot>,
 }
 
 /// An accepted proposal, and when it becomes durable.
 #[derive(Debug)]
-pub(crate) struct Held {
+pub(crate) struct Entry {
     pub(crate) vote: Vote,
     /// The write-ahead log position of its record.
     pub(crate) position: u64,
@@ -30,58 +30,58 @@ impl Log {
 
     /// The last occupied slot, or the base if the log is empty.
     pub(crate) fn last(&self) -> Slot {
-        self.held.last_key_value().map_or(self.base, |(slot, _)| *slot)
+        self.entries.last_key_value().map_or(self.base, |(slot, _)| *slot)
     }
 
     /// The last slot before the first gap.
     pub(crate) fn last_before_gap(&self) -> Slot {
-        let held = self.held.keys().zip(self.base.0 + 1..);
-        let whole = held.take_while(|(slot, expected)| slot.0 == *expected);
-        whole.last().map_or(self.base, |(slot, _)| *slot)
+        let entries = self.entries.keys().zip(self.base.0 + 1..);
+        let contiguous = entries.take_while(|(slot, expected)| slot.0 == *expected);
+        contiguous.last().map_or(self.base, |(slot, _)| *slot)
     }
 
-    pub(crate) fn get(&self, slot: Slot) -> Option<&Held> {
-        self.held.get(&slot)
+    pub(crate) fn get(&self, slot: Slot) -> Option<&Entry> {
+        self.entries.get(&slot)
     }
 
     /// The value in `slot`, if it is known to be chosen.
     pub(crate) fn chosen(&self, slot: Slot) -> Option<&Value> {
-        let vote = &self.held.get(&slot)?.vote;
+        let vote = &self.entries.get(&slot)?.vote;
         (vote.ballot == Ballot::CHOSEN).then_some(&vote.value)
     }
 
     /// Stores a proposal, unless the slot has been compacted.
     pub(crate) fn put(&mut self, slot: Slot, vote: Vote, position: u64) {
         if slot > self.base {
-            self.held.insert(slot, Held { vote, position });
+            self.entries.insert(slot, Entry { vote, position });
         }
     }
 
     /// Marks the value in `slot` as chosen. This is not persisted, because it can be learned again after a
     /// restart.
     pub(crate) fn mark_chosen(&mut self, slot: Slot) {
-        if let Some(held) = self.held.get_mut(&slot) {
-            held.vote.ballot = Ballot::CHOSEN;
+        if let Some(entry) = self.entries.get_mut(&slot) {
+            entry.vote.ballot = Ballot::CHOSEN;
         }
     }
 
     /// All stored proposals from `first` on.
     pub(crate) fn votes_from(&self, first: Slot) -> Vec<(Slot, Vote)> {
-        let held = self.held.range(first..);
-        held.map(|(slot, held)| (*slot, held.vote.clone())).collect()
+        let entries = self.entries.range(first..);
+        entries.map(|(slot, entry)| (*slot, entry.vote.clone())).collect()
     }
 
     /// The values in `first..end` up to the first gap, limited to `max_slots` and about `max_bytes`. Returns
     /// at least one value if any exists.
     pub(crate) fn values(&self, first: Slot, end: Slot, max_slots: usize, max_bytes: usize) -> Vec<Value> {
         let mut bytes = 0;
-        let held = (first.0..end.0).map_while(|slot| self.held.get(&Slot(slot)));
+        let entries = (first.0..end.0).map_while(|slot| self.entries.get(&Slot(slot)));
         let fits = |value: &&Value| {
             let fits = bytes < max_bytes;
             bytes += value.approximate_bytes();
             fits
         };
-        let values = held.take(max_slots).map(|held| &held.vote.value);
+        let values = entries.take(max_slots).map(|entry| &entry.vote.value);
         values.take_while(fits).cloned().collect()
     }
 
@@ -98,7 +98,7 @@ impl Log {
     pub(crate) fn compact(&mut self, snapshot: Snapshot, keep: u64) {
         let base = Slot(snapshot.slot.0.saturating_sub(keep));
         if base > self.base {
-            self.held = self.held.split_off(&base.next());
+            self.entries = self.entries.split_off(&base.next());
             self.base = base;
         }
         self.snapshot = Some(snapshot);
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_end_what_is_read_in_one_go() {
+    fn a_range_of_values_ends_at_the_first_gap() {
         let log = log(&[1, 2, 3, 5, 6]);
         assert_eq!((log.last(), log.last_before_gap()), (Slot(6), Slot(3)));
         let count = |first, end, slots, bytes| log.values(Slot(first), Slot(end), slots, bytes).len();
@@ -161,6 +161,6 @@ mod tests {
             },
             0,
         );
-        assert!(log.get(Slot(7)).is_none(), "a snapshot stands for it");
+        assert!(log.get(Slot(7)).is_none(), "the slot is compacted");
     }
 }

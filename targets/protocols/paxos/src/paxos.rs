@@ -36,9 +36,9 @@ pub struct Paxos {
     /// The highest ballot that this node has seen. Its next ballot will be higher.
     pub(crate) highest: Ballot,
     /// The time of the last message from the leader.
-    pub(crate) heard_at: Time,
+    pub(crate) leader_contact_at: Time,
     /// When the election timeout of a non-leader elapses.
-    pub(crate) patience_ends: Time,
+    pub(crate) election_deadline: Time,
 
     pub(crate) requests: Requests,
     pub(crate) out: Output<Message, Record>,
@@ -71,8 +71,8 @@ impl Paxos {
             learner: Learner::default(),
             role: RoleState::Follower { leader: None },
             highest: Ballot(0),
-            heard_at: now,
-            patience_ends: now,
+            leader_contact_at: now,
+            election_deadline: now,
             requests: Requests::default(),
             out: Output::new(setup.id),
         };
@@ -81,7 +81,7 @@ impl Paxos {
         }
         paxos.highest = paxos.acceptor.promised;
         paxos.learner.floor = paxos.acceptor.log.last_before_gap();
-        paxos.reset_patience();
+        paxos.reset_election_timer();
         paxos.advance();
         paxos
     }
@@ -97,7 +97,7 @@ impl Paxos {
                 }
                 self.acceptor.log.put(slot, vote, 0);
             }
-            Record::Snapshot(snapshot) => self.begin_with(snapshot),
+            Record::Snapshot(snapshot) => self.restore_snapshot(snapshot),
         }
     }
 
@@ -111,11 +111,11 @@ impl Paxos {
             incoming: &self.members,
             outgoing: &[],
         };
-        quorum.is_reached_by(self.enough_members(), agrees)
+        quorum.is_reached_by(self.quorum_size(), agrees)
     }
 
     /// The quorum size as a function of the number of members.
-    pub(crate) fn enough_members(&self) -> fn(usize) -> usize {
+    pub(crate) fn quorum_size(&self) -> fn(usize) -> usize {
         if self.is(Mutant::MajorityAsHalf) {
             |members| (members / 2).max(1)
         } else {
@@ -124,7 +124,7 @@ impl Paxos {
     }
 
     /// Whether this incarnation of this node received the request from its client.
-    pub(crate) fn is_mine(&self, id: RequestId) -> bool {
+    pub(crate) fn is_local_request(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }
 
@@ -133,7 +133,7 @@ impl Paxos {
         others.copied().collect()
     }
 
-    pub(crate) fn tell_others(&mut self, message: &Message) {
+    pub(crate) fn broadcast(&mut self, message: &Message) {
         for id in self.others() {
             self.out.send(id, message.clone());
         }

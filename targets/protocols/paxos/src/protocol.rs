@@ -24,7 +24,7 @@ impl Protocol for Paxos {
         self.now = self.now.max(now);
         match self.role {
             RoleState::Leader(_) => self.leader_tick(),
-            _ if self.now >= self.patience_ends => self.suspect(),
+            _ if self.now >= self.election_deadline => self.suspect(),
             _ => {}
         }
         self.drop_overdue();
@@ -33,7 +33,7 @@ impl Protocol for Paxos {
     fn deadline(&self) -> Time {
         match &self.role {
             RoleState::Leader(leader) => leader.next_heartbeat,
-            _ => self.patience_ends,
+            _ => self.election_deadline,
         }
     }
 
@@ -55,7 +55,7 @@ impl Protocol for Paxos {
 
     fn persisted(&mut self, position: u64) {
         self.out.persisted(position);
-        self.hear_itself();
+        self.deliver_to_self();
         self.advance();
     }
 
@@ -84,10 +84,10 @@ impl Protocol for Paxos {
     }
 
     fn ready(&mut self) -> Ready<Message, Record> {
-        self.outbid_rivals();
-        self.tell_news();
-        while self.hear_itself() {
-            self.tell_news();
+        self.preempt_other_proposers();
+        self.send_updates();
+        while self.deliver_to_self() {
+            self.send_updates();
         }
         self.out.take()
     }
@@ -119,13 +119,13 @@ impl Protocol for Paxos {
 
 impl Paxos {
     /// Delivers this node's messages to itself whose records are durable. Returns whether there were any.
-    fn hear_itself(&mut self) -> bool {
-        let mut heard = false;
+    fn deliver_to_self(&mut self) -> bool {
+        let mut delivered = false;
         while let Some(message) = self.out.next_to_self() {
             self.dispatch(self.id, message);
-            heard = true;
+            delivered = true;
         }
-        heard
+        delivered
     }
 
     fn dispatch(&mut self, from: NodeId, message: Message) {
@@ -149,13 +149,13 @@ impl Paxos {
             }
             Message::Chosen { ballot, chosen } => {
                 self.follow(from, ballot);
-                self.hear_chosen(ballot, chosen);
+                self.on_chosen(ballot, chosen);
             }
             Message::Heartbeat { ballot, chosen } => {
                 self.follow(from, ballot);
-                self.hear_chosen(ballot, chosen);
+                self.on_chosen(ballot, chosen);
                 self.out.send(from, Message::Alive { ballot });
-                self.ask_if_behind(from);
+                self.catch_up_if_behind(from);
             }
             Message::Alive { ballot } => self.on_alive(from, ballot),
             Message::Learn { first, needs, part } => self.on_learn(from, first, needs, part),
@@ -165,7 +165,7 @@ impl Paxos {
                 offset,
                 bytes,
                 done,
-            } => self.on_snapshot_piece(from, slot, offset, &bytes, done),
+            } => self.on_snapshot_chunk(from, slot, offset, &bytes, done),
             Message::Forward { ballot, value } => self.on_forward(ballot, value),
         }
     }

@@ -22,14 +22,14 @@ impl Paxos {
     pub(crate) fn start_read(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {
         match mode {
             ReadMode::Log => self.submit(Value::Read { id, query }),
-            ReadMode::Local if self.may_show_local_state() => self.out.effect(Effect::Read { id, query }),
+            ReadMode::Local if self.can_serve_local_read() => self.out.effect(Effect::Read { id, query }),
             ReadMode::Local => self.refuse(id, Refusal::Unavailable),
         }
     }
 
     /// Whether a local read is monotonic across restarts: everything that earlier incarnations applied has
     /// been reapplied, and the current state would survive a crash.
-    fn may_show_local_state(&self) -> bool {
+    fn can_serve_local_read(&self) -> bool {
         let caught_up = self.learner.applied >= self.learner.floor || self.is(Mutant::LocalReadAfterRestart);
         caught_up && self.out.is_persisted(self.learner.restored_position)
     }

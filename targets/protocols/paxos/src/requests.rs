@@ -23,7 +23,7 @@ pub(crate) struct Requests {
     /// Requests that are not proposed in any slot, oldest first, with their arrival times.
     waiting: VecDeque<(Time, Value)>,
     /// With `leader=none`: the local requests that this node has proposed, by slot.
-    tried: BTreeMap<Slot, (Time, Value)>,
+    proposed: BTreeMap<Slot, (Time, Value)>,
 }
 
 impl Paxos {
@@ -33,8 +33,8 @@ impl Paxos {
             return;
         };
         match &self.role {
-            _ if self.options.leader == Leadership::None => self.take_in(value),
-            RoleState::Leader(_) => self.take_in(value),
+            _ if self.options.leader == Leadership::None => self.enqueue(value),
+            RoleState::Leader(_) => self.enqueue(value),
             RoleState::Follower { leader: Some(leader) } => {
                 self.out.send(*leader, Message::Forward { ballot, value });
             }
@@ -48,17 +48,17 @@ impl Paxos {
         let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
-        if leader.ballot == ballot && value.id().is_some_and(|id| leader.taken.take(id)) {
-            self.take_in(value);
+        if leader.ballot == ballot && value.id().is_some_and(|id| leader.forwarded.take(id)) {
+            self.enqueue(value);
         }
     }
 
-    fn take_in(&mut self, value: Value) {
+    fn enqueue(&mut self, value: Value) {
         if self.requests.waiting.len() < WAITING_MAX {
             self.requests.waiting.push_back((self.now, value));
             self.propose_waiting();
         } else {
-            self.give_up(&value, Refusal::Unavailable);
+            self.fail_request(&value, Refusal::Unavailable);
         }
     }
 
@@ -68,7 +68,7 @@ impl Paxos {
             && let Some((since, value)) = self.requests.waiting.pop_front()
         {
             if self.options.leader == Leadership::None {
-                self.requests.tried.insert(slot, (since, value.clone()));
+                self.requests.proposed.insert(slot, (since, value.clone()));
             }
             self.propose(value);
         }
@@ -76,8 +76,8 @@ impl Paxos {
 
     /// With `leader=none`: a preempted proposer with pending requests starts a new ballot immediately. This
     /// produces dueling proposers (§2.4).
-    pub(crate) fn outbid_rivals(&mut self) {
-        let has_requests = !self.requests.waiting.is_empty() || !self.requests.tried.is_empty();
+    pub(crate) fn preempt_other_proposers(&mut self) {
+        let has_requests = !self.requests.waiting.is_empty() || !self.requests.proposed.is_empty();
         let is_idle = !matches!(self.role, RoleState::Candidate(_) | RoleState::Leader(_));
         if self.options.leader == Leadership::None && has_requests && is_idle {
             self.campaign();
@@ -86,19 +86,19 @@ impl Paxos {
 
     /// Records a slot's chosen value. If this node had proposed another request there, that request is queued
     /// again.
-    pub(crate) fn note_decided(&mut self, slot: Slot, value: &Value) {
-        if let Some((since, tried)) = self.requests.tried.remove(&slot)
-            && tried != *value
+    pub(crate) fn record_decided(&mut self, slot: Slot, value: &Value) {
+        if let Some((since, proposed)) = self.requests.proposed.remove(&slot)
+            && proposed != *value
         {
-            self.requests.waiting.push_front((since, tried));
+            self.requests.waiting.push_front((since, proposed));
         }
     }
 
     /// Fails the requests in slots that a snapshot has replaced, because their outcome is unknown.
-    pub(crate) fn note_skipped(&mut self, up_to: Slot) {
-        let later = self.requests.tried.split_off(&up_to.next());
-        for (_, value) in std::mem::replace(&mut self.requests.tried, later).into_values() {
-            self.give_up(&value, Refusal::Unknown);
+    pub(crate) fn fail_compacted_requests(&mut self, up_to: Slot) {
+        let later = self.requests.proposed.split_off(&up_to.next());
+        for (_, value) in std::mem::replace(&mut self.requests.proposed, later).into_values() {
+            self.fail_request(&value, Refusal::Unknown);
         }
     }
 
@@ -106,36 +106,39 @@ impl Paxos {
     pub(crate) fn drop_waiting(&mut self) {
         if self.options.leader == Leadership::One {
             for (_, value) in std::mem::take(&mut self.requests.waiting) {
-                self.give_up(&value, Refusal::Unavailable);
+                self.fail_request(&value, Refusal::Unavailable);
             }
         }
     }
 
     /// Aborts requests that have timed out, so that proposers do not keep dueling for clients that have left.
     pub(crate) fn drop_overdue(&mut self) {
-        let (now, patience) = (self.now, 2 * self.options.patience_us);
-        let is_late = |since: Time| now.micros_since(since) >= patience;
+        let (now, timeout_us) = (self.now, 2 * self.options.patience_us);
+        let is_late = |since: Time| now.micros_since(since) >= timeout_us;
         while let Some((_, value)) = self.requests.waiting.pop_front_if(|(since, _)| is_late(*since)) {
-            self.give_up(&value, Refusal::Unavailable);
+            self.fail_request(&value, Refusal::Unavailable);
         }
         let late = self
             .requests
-            .tried
+            .proposed
             .extract_if(.., |_, (since, _)| is_late(*since));
         for (_, (_, value)) in late.collect::<Vec<_>>() {
-            self.give_up(&value, Refusal::Unknown);
+            self.fail_request(&value, Refusal::Unknown);
         }
     }
 
     /// Fails a local client's request. A forwarded request gets no response.
-    fn give_up(&mut self, value: &Value, refusal: Refusal) {
-        if let Some(id) = value.id().filter(|id| self.is_mine(*id)) {
+    fn fail_request(&mut self, value: &Value, refusal: Refusal) {
+        if let Some(id) = value.id().filter(|id| self.is_local_request(*id)) {
             self.refuse(id, refusal);
         }
     }
 
     pub(crate) fn refuse(&mut self, id: RequestId, refusal: Refusal) {
-        debug_assert!(self.is_mine(id), "the node of a client answers it");
+        debug_assert!(
+            self.is_local_request(id),
+            "only the client's own node responds to it"
+        );
         self.out.effect(Effect::Refuse { id, refusal });
     }
 }

@@ -63,27 +63,27 @@ impl Paxos {
 
     /// Sends the next snapshot chunk, or the first one if `part` does not refer to this node's current
     /// snapshot.
-    pub(crate) fn send_snapshot_piece(&mut self, to: NodeId, part: Option<(Slot, u64)>) {
+    pub(crate) fn send_snapshot_chunk(&mut self, to: NodeId, part: Option<(Slot, u64)>) {
         let Some(snapshot) = self.acceptor.log.snapshot() else {
             return;
         };
-        let has = part
+        let received = part
             .filter(|(slot, _)| *slot == snapshot.slot)
             .map_or(0, |(_, bytes)| bytes);
         let size = snapshot.data.len();
-        let start = usize::try_from(has).unwrap_or(usize::MAX).min(size);
+        let start = usize::try_from(received).unwrap_or(usize::MAX).min(size);
         let end = start.saturating_add(self.options.snapshot_piece_bytes).min(size);
-        let piece = Message::SnapshotPiece {
+        let chunk = Message::SnapshotPiece {
             slot: snapshot.slot,
             offset: start as u64,
             bytes: snapshot.data[start..end].to_vec(),
             done: end == size,
         };
-        self.out.send(to, piece);
+        self.out.send(to, chunk);
     }
 
     /// Handles a chunk of another node's snapshot, and installs the snapshot once it is complete.
-    pub(crate) fn on_snapshot_piece(
+    pub(crate) fn on_snapshot_chunk(
         &mut self,
         from: NodeId,
         slot: Slot,
@@ -106,26 +106,26 @@ impl Paxos {
             return;
         };
         incoming.data.extend_from_slice(bytes);
-        self.learner.asked_at = None;
+        self.learner.requested_at = None;
         if matches!(self.role, RoleState::Candidate(_)) {
-            self.reset_patience();
+            self.reset_election_timer();
         }
         if !done {
             self.learner.incoming = Some(incoming);
-            self.ask(from);
+            self.request_chosen(from);
             return;
         }
         let data = incoming.data;
-        self.begin_with(Snapshot { slot, data });
+        self.restore_snapshot(Snapshot { slot, data });
         self.learner.restored_position = self.rewrite_records();
         self.advance();
-        self.ask_if_behind(from);
+        self.catch_up_if_behind(from);
         self.lead_if_promised();
     }
 
     /// Restores a snapshot, either during recovery or from another node. Accepted values in later slots are
     /// retained.
-    pub(crate) fn begin_with(&mut self, snapshot: Snapshot) {
+    pub(crate) fn restore_snapshot(&mut self, snapshot: Snapshot) {
         let slot = snapshot.slot;
         self.out.effect(Effect::Restore {
             snapshot: snapshot.data.clone(),
@@ -133,6 +133,6 @@ impl Paxos {
         });
         self.acceptor.log.compact(snapshot, 0);
         (self.learner.chosen, self.learner.applied) = (slot, slot);
-        self.note_skipped(slot);
+        self.fail_compacted_requests(slot);
     }
 }

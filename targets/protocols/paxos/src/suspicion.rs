@@ -16,30 +16,30 @@ use crate::{Ballot, Paxos};
 
 impl Paxos {
     /// Restarts the election timer with a randomized timeout.
-    pub(crate) fn reset_patience(&mut self) {
-        let least = self.options.patience_us;
-        self.patience_ends = self.now.plus_micros(least + self.rng.next_u64() % least);
+    pub(crate) fn reset_election_timer(&mut self) {
+        let min_us = self.options.patience_us;
+        self.election_deadline = self.now.plus_micros(min_us + self.rng.next_u64() % min_us);
     }
 
     /// Follows the leader of `ballot`, which is at least the promised ballot.
     pub(crate) fn follow(&mut self, leader: NodeId, ballot: Ballot) {
-        let rivals = matches!(&self.role, RoleState::Leader(own) if own.ballot == ballot);
+        let is_own_ballot = matches!(&self.role, RoleState::Leader(own) if own.ballot == ballot);
         assert!(
-            !rivals || self.options.mutant.is_some(),
+            !is_own_ballot || self.options.mutant.is_some(),
             "two leaders in one ballot (§2.5)"
         );
         self.promise(ballot);
         if !matches!(self.role, RoleState::Follower { leader: Some(known) } if known == leader) {
             self.become_follower(Some(leader));
         }
-        self.heard_at = self.now;
-        self.reset_patience();
+        self.leader_contact_at = self.now;
+        self.reset_election_timer();
     }
 
     /// Abandons this node's ballot, if it has one.
     pub(crate) fn become_follower(&mut self, leader: Option<NodeId>) {
         self.role = RoleState::Follower { leader };
-        self.reset_patience();
+        self.reset_election_timer();
         self.drop_waiting();
     }
 
@@ -53,20 +53,20 @@ impl Paxos {
             concurring: BTreeSet::from([self.id]),
         };
         let ballot = self.acceptor.promised;
-        self.tell_others(&Message::Suspect { ballot });
-        self.campaign_if_missed();
+        self.broadcast(&Message::Suspect { ballot });
+        self.campaign_if_suspected();
     }
 
     /// Handles `Suspect`. A node that is the leader or has a live leader ignores it. The exception is a
     /// `Suspect` from that leader itself, which an acceptor with a higher promised ballot has rejected.
     pub(crate) fn on_suspect(&mut self, from: NodeId, ballot: Ballot) {
-        let heard_lately = self.now.micros_since(self.heard_at) < self.options.patience_us;
-        let hears_another = match &self.role {
+        let has_recent_contact = self.now.micros_since(self.leader_contact_at) < self.options.patience_us;
+        let has_other_leader = match &self.role {
             RoleState::Leader(_) => true,
-            RoleState::Follower { leader: Some(leader) } => *leader != from && heard_lately,
+            RoleState::Follower { leader: Some(leader) } => *leader != from && has_recent_contact,
             _ => false,
         };
-        if !hears_another {
+        if !has_other_leader {
             let promised = self.acceptor.promised;
             self.out.send(from, Message::Concur { ballot, promised });
         }
@@ -78,11 +78,11 @@ impl Paxos {
             && ballot == self.acceptor.promised
         {
             concurring.insert(from);
-            self.campaign_if_missed();
+            self.campaign_if_suspected();
         }
     }
 
-    fn campaign_if_missed(&mut self) {
+    fn campaign_if_suspected(&mut self) {
         if let RoleState::Suspicious { concurring } = &self.role
             && self.is_majority(|id| concurring.contains(&id))
         {

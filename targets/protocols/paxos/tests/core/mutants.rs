@@ -11,24 +11,24 @@ type Scenario = fn(Option<Mutant>) -> bool;
 fn scenario(mutant: Mutant) -> Scenario {
     match mutant {
         Mutant::PromiseForgotten => value_accepted_in_a_ballot_that_was_given_up,
-        Mutant::AcceptanceForgotten => answered_write_lost_when_all_restart,
-        Mutant::AcceptedBeforeSync => answered_write_lost_by_power_failure,
+        Mutant::AcceptanceForgotten => acknowledged_write_lost_when_all_restart,
+        Mutant::AcceptedBeforeSync => acknowledged_write_lost_by_power_failure,
         Mutant::AcceptsBelowPromise => value_accepted_below_a_promise,
         Mutant::BallotsShared => two_leaders_in_one_ballot,
         Mutant::AcceptedIgnored => chosen_write_replaced_by_the_next_leader,
         Mutant::FirstAcceptedTaken => value_of_a_lower_ballot_proposed_again,
         Mutant::GapNotFilled => nothing_is_applied_behind_a_gap,
         Mutant::MajorityAsHalf => two_halves_that_both_decide,
-        Mutant::AnswerBeforeChosen => write_answered_by_a_leader_alone,
+        Mutant::AnswerBeforeChosen => write_acknowledged_without_a_quorum,
         Mutant::AnyBallotChosen => learner_takes_its_own_value_for_the_chosen_one,
         Mutant::AppliedOutOfOrder => slots_applied_in_another_order,
         Mutant::SnapshotForgetsLast => write_lost_between_snapshot_and_log,
-        Mutant::LocalReadAfterRestart => node_that_went_backward,
+        Mutant::LocalReadAfterRestart => non_monotonic_local_read,
     }
 }
 
 #[test]
-fn every_planted_bug_shows_where_the_clean_core_behaves() {
+fn every_mutant_causes_an_anomaly_that_the_unmodified_core_avoids() {
     splitbrain_stage::assert_mutants_show(MUTANTS, scenario);
 }
 
@@ -76,7 +76,7 @@ fn value_accepted_below_a_promise(mutant: Option<Mutant>) -> bool {
     accepted_below_a_promise(mutant, false)
 }
 
-fn answered_write_lost_when_all_restart(mutant: Option<Mutant>) -> bool {
+fn acknowledged_write_lost_when_all_restart(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant);
     let write = cluster.write(n(1), "x=1");
     cluster.deliver(&Which::default());
@@ -89,7 +89,7 @@ fn answered_write_lost_when_all_restart(mutant: Option<Mutant>) -> bool {
 }
 
 /// The disks are slow, and the power fails everywhere.
-fn answered_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
+fn acknowledged_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant);
     cluster.sync_by_hand = true;
     let write = cluster.write(n(1), "x=1");
@@ -163,7 +163,7 @@ fn two_halves_that_both_decide(mutant: Option<Mutant>) -> bool {
     writes.iter().all(|write| cluster.answer(*write) == Some(&ok))
 }
 
-fn write_answered_by_a_leader_alone(mutant: Option<Mutant>) -> bool {
+fn write_acknowledged_without_a_quorum(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant);
     cluster.partition(&[n(1)]);
     let write = cluster.write(n(1), "x=1");
@@ -225,7 +225,7 @@ fn write_lost_between_snapshot_and_log(mutant: Option<Mutant>) -> bool {
     cluster.state(n(1)) != "x=1 y=2"
 }
 
-fn node_that_went_backward(mutant: Option<Mutant>) -> bool {
+fn non_monotonic_local_read(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant);
     cluster.write(n(1), "x=1");
     cluster.deliver(&Which::default());

@@ -14,35 +14,35 @@ use crate::cluster::{Cluster, elect, n};
 
 /// The rounds after which a request to the healed cluster is retried, because delayed messages can still
 /// depose a leader.
-const CALM_ROUNDS_PATIENCE: u32 = 50;
+const RETRY_AFTER_ROUNDS: u32 = 50;
 
 /// A randomly generated step.
 #[derive(Clone, Debug, Copy)]
-enum Happening {
+enum Action {
     Weather(Weather),
     Write(NodeId),
     Read(NodeId, ReadMode),
 }
 
-fn happening() -> impl Strategy<Value = Happening> {
+fn action() -> impl Strategy<Value = Action> {
     let node = || (1_u16..=3).prop_map(NodeId);
     let mode = prop::sample::select(ReadMode::ALL.map(|(mode, _)| mode).to_vec());
     prop_oneof![
-        177 => weather(3).prop_map(Happening::Weather),
-        14 => node().prop_map(Happening::Write),
-        10 => (node(), mode).prop_map(|(id, mode)| Happening::Read(id, mode)),
+        177 => weather(3).prop_map(Action::Weather),
+        14 => node().prop_map(Action::Write),
+        10 => (node(), mode).prop_map(|(id, mode)| Action::Read(id, mode)),
     ]
 }
 
 /// The cluster and the test's own state.
-struct Storm {
+struct FaultTest {
     cluster: Cluster,
     /// The version that each node last exposed to a local read.
     shown: BTreeMap<NodeId, Version>,
     writes: u64,
 }
 
-impl Storm {
+impl FaultTest {
     fn new(leader: &str) -> Self {
         let mut options = Options::default();
         for (name, value) in [
@@ -65,15 +65,15 @@ impl Storm {
         }
     }
 
-    fn happens(&mut self, happening: Happening) {
+    fn apply(&mut self, action: Action) {
         let cluster = &mut self.cluster;
-        match happening {
-            Happening::Weather(weather) => cluster.suffer(weather),
-            Happening::Write(id) => {
+        match action {
+            Action::Weather(weather) => cluster.suffer(weather),
+            Action::Write(id) => {
                 self.writes += 1;
                 cluster.write(id, &format!("k{}={}", self.writes % 3, self.writes));
             }
-            Happening::Read(id, mode) => self.read(id, mode),
+            Action::Read(id, mode) => self.read(id, mode),
         }
         self.cluster.take_story();
     }
@@ -89,14 +89,14 @@ impl Storm {
     }
 
     /// Heals all faults.
-    fn calms_down(mut self) {
+    fn recovers(mut self) {
         let calm = Calm {
             until_served: 200,
             until_equal: 20,
         };
         self.cluster.calm_down(calm, |cluster, round, is_idle| {
             let leader = cluster.ids().into_iter().find(|id| cluster.leads(*id));
-            leader.filter(|_| is_idle || round % CALM_ROUNDS_PATIENCE == 0)
+            leader.filter(|_| is_idle || round % RETRY_AFTER_ROUNDS == 0)
         });
     }
 }
@@ -105,15 +105,15 @@ proptest! {
     #![proptest_config(splitbrain_stage::simulation::seeded(40))]
 
     #[test]
-    fn a_storm_breaks_nothing_and_passes(storm in prop::collection::vec(happening(), 1..500)) {
-        let mut with_leader = Storm::new("one");
-        storm.into_iter().for_each(|happening| with_leader.happens(happening));
-        with_leader.calms_down();
+    fn invariants_hold_under_random_faults_and_the_cluster_recovers(actions in prop::collection::vec(action(), 1..500)) {
+        let mut with_leader = FaultTest::new("one");
+        actions.into_iter().for_each(|action| with_leader.apply(action));
+        with_leader.recovers();
     }
 
     #[test]
-    fn rivals_agree_as_well(storm in prop::collection::vec(happening(), 1..500)) {
-        let mut rivals = Storm::new("none");
-        storm.into_iter().for_each(|happening| rivals.happens(happening));
+    fn dueling_proposers_agree(actions in prop::collection::vec(action(), 1..500)) {
+        let mut rivals = FaultTest::new("none");
+        actions.into_iter().for_each(|action| rivals.apply(action));
     }
 }

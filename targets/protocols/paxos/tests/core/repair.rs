@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, elect, n};
 /// This holds however few proposals fit in a message. Otherwise a healed cluster would need one heartbeat per
 /// message.
 #[test]
-fn all_lost_proposals_are_repeated_with_one_heartbeat() {
+fn all_lost_proposals_are_retransmitted_with_one_heartbeat() {
     let mut options = Options::default();
     options.set("message-slots-max", "1").expect("a known option");
     let mut cluster = Cluster::new(3, 0, options);

@@ -40,7 +40,7 @@ fn the_same_seed_gives_the_same_trace() {
 
 /// Dueling proposers are not guaranteed to make progress, but they never disagree.
 #[test]
-fn rivals_are_slower_and_as_safe() {
+fn dueling_proposers_are_slower_but_safe() {
     let rivals = Options {
         leader: Leadership::None,
         ..Options::default()
