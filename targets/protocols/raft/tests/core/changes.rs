@@ -34,7 +34,7 @@ fn an_unreachable_new_member_does_not_block_other_changes() {
     assert_eq!((waiting.voters, waiting.observers), (ids(&[1, 2, 3]), ids(&[4])));
     assert!(
         cluster.change_members(n(1), &ids(&[1, 2, 3, 4])),
-        "it is under way"
+        "already in progress"
     );
     assert_eq!(members(&cluster).since, waiting.since, "once");
     assert!(cluster.change_members(n(1), &ids(&[1, 2])));

@@ -29,7 +29,7 @@ fn a_removed_observer_receives_nothing_until_it_is_added_again() {
     cluster.run_ms(1_000);
     assert_eq!(observers(&cluster, n(1)), [n(4)]);
     assert_eq!(seen(&mut cluster, n(3), 1), ["x=1", ""]);
-    assert_eq!(cluster.status(n(5)).leader, None, "it serves nobody");
+    assert_eq!(cluster.status(n(5)).leader, None, "it serves no clients");
     assert!(change_members(&mut cluster, n(3), &[1, 2, 3, 4, 5]));
     cluster.run_ms(1_000);
     assert_eq!(seen(&mut cluster, n(3), 2), ["x=2", "x=2"]);
@@ -63,17 +63,17 @@ fn voters_are_fixed_and_only_the_leader_accepts_changes() {
     assert!(!change_members(&mut cluster, n(1), &[1, 2, 3]), "n1 follows");
     assert!(
         change_members(&mut cluster, n(3), &[5, 4, 3, 2, 1]),
-        "it is so already"
+        "already in effect"
     );
     cluster.partition(&[n(3)]);
     assert!(change_members(&mut cluster, n(3), &[1, 2, 3, 4]));
     assert!(
         change_members(&mut cluster, n(3), &[1, 2, 3, 4]),
-        "that is under way"
+        "already in progress"
     );
     assert!(
         !change_members(&mut cluster, n(3), &[1, 2, 3]),
-        "and nothing else meanwhile"
+        "only one change at a time"
     );
     assert_eq!(observers(&cluster, n(3)), [n(4), n(5)], "nobody has agreed yet");
 }

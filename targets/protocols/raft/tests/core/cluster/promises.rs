@@ -59,6 +59,6 @@ fn assert_vote(synced: &Replayed, term: u64, candidate: NodeId) {
     assert_eq!(
         on_disk,
         (term, Some(candidate)),
-        "a vote is on disk before it leaves"
+        "a vote is on disk before it is sent"
     );
 }

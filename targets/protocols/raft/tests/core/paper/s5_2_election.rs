@@ -29,7 +29,7 @@ fn s5_2_a_vote_is_given_once_a_term() {
     assert_eq!(
         repeated.message(),
         &vote_reply(1, true),
-        "the answer may have been lost"
+        "the response may have been lost"
     );
     let next_term = node.receive(3, request_vote(2, at(9, 1)));
     assert_eq!(next_term.message(), &vote_reply(2, true));

@@ -28,7 +28,7 @@ fn s5_3_a_failed_consistency_check_returns_a_backtracking_hint() {
                 term,
                 first_index,
             } => {
-                assert_eq!(*prev_index, prev.index, "names its question");
+                assert_eq!(*prev_index, prev.index, "identifies the request");
                 Err((*term, *first_index))
             }
         };

@@ -30,13 +30,13 @@ fn s7_chunks_are_accepted_in_order_and_responses_give_the_next_offset() {
     assert_eq!(
         received(&node.receive(2, piece(at(5, 2), 3, b"def", true))),
         0,
-        "overtook the first"
+        "arrived before the first"
     );
     assert_eq!(received(&node.receive(2, piece(at(5, 2), 0, b"abc", false))), 3);
     assert_eq!(
         received(&node.receive(2, piece(at(5, 2), 0, b"abc", false))),
         3,
-        "a copy"
+        "a duplicate"
     );
     let done = node.receive(2, piece(at(5, 2), 3, b"def", true));
     assert_eq!(matched_up_to(done.message()), Some(5));

@@ -75,7 +75,7 @@ fn thesis_s6_2_a_leader_steps_down_without_a_quorum_and_not_with_one() {
     assert_eq!(
         (status.role, status.term),
         (Role::Follower, 1),
-        "one answered, two are needed"
+        "one responded, two are needed"
     );
 }
 
@@ -138,11 +138,7 @@ fn thesis_s9_6_a_term_begins_only_with_a_majority_of_pre_votes() {
     node.receive(2, pre_vote_reply(1));
     node.receive(2, pre_vote_reply(1));
     node.receive(3, pre_vote_reply(2));
-    assert_eq!(
-        node.term(),
-        0,
-        "one of five besides itself; one of another question"
-    );
+    assert_eq!(node.term(), 0, "one of five besides itself; one for another term");
     node.receive(4, pre_vote_reply(1));
     assert_eq!(node.term(), 1);
 }
