@@ -1,15 +1,15 @@
-//! The Byzantine generals: `cargo run -p splitbrain-pbft --example generals -- GENERALS TRAITORS`.
+//! The Byzantine generals problem: `cargo run -p splitbrain-pbft --example generals -- GENERALS TRAITORS`.
 //!
-//! It looks for traitors and lies by which the loyal generals are divided, and shows what was said.
+//! Searches for traitors and a strategy that make the loyal generals disagree, and prints the messages.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use splitbrain_pbft::generals::{Council, General, Order, lies, oral_messages};
 
-/// More generals say too much to read, or to try.
+/// More generals send too many messages to read or to search.
 const GENERALS_MAX: usize = 10;
-/// How many rows of lies are tried for each set of traitors.
+/// The number of strategies tried for each set of traitors.
 const TRIES: u64 = 2_000;
 const ORDER: Order = Order::Attack;
 
@@ -51,7 +51,7 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Every set of so many traitors.
+/// Every set of `count` traitors.
 fn sets(generals: usize, count: usize) -> impl Iterator<Item = BTreeSet<General>> {
     let all = (0_u32..1 << generals).filter(move |bits| bits.count_ones() as usize == count);
     all.map(move |bits| (1..=generals).filter(|id| bits >> (id - 1) & 1 == 1).collect())

@@ -1,4 +1,4 @@
-//! The three phases by which nodes agree on the value at a number (OSDI 1999, §4.2).
+//! Normal-case operation: the pre-prepare, prepare and commit phases (OSDI 1999, §4.2).
 
 use splitbrain_consensus::NodeId;
 
@@ -8,10 +8,10 @@ use crate::message::{Record, Request, Seq, Value, View, Vote};
 use crate::{Mutant, Pbft};
 
 impl Pbft {
-    /// A node says what one of its clients asks for.
+    /// Handles a client request, broadcast by the client's node.
     pub(crate) fn on_request(&mut self, from: NodeId, request: Request) {
         let id = request.id;
-        // Only the client's own node can say so.
+        // A request is authentic only if it comes from the client's own node.
         if id.node != from {
             return;
         }
@@ -26,7 +26,7 @@ impl Pbft {
         }
     }
 
-    /// The primary gives numbers to requests, as far as the water marks allow.
+    /// At the primary, assigns sequence numbers to pending requests, up to the high water mark.
     pub(crate) fn number_requests(&mut self) {
         if !self.leads() {
             self.waiting.unnumbered.clear();
@@ -51,7 +51,7 @@ impl Pbft {
         self.out.propose(seq, value);
     }
 
-    /// Fills numbers with nothing up to one that a restarted node needs.
+    /// Proposes null requests up to the sequence number that a restarted replica needs.
     pub(crate) fn fill_up_to(&mut self, needed: Seq) {
         while self.leads() && self.numbered < needed.min(self.high_mark()) {
             self.number(Value::Null);
@@ -77,8 +77,8 @@ impl Pbft {
         }
     }
 
-    /// Accepts what the primary offers, if a client has asked for it: its own node has said so, or f + 1 nodes vouch for it
-    /// by their votes, one of which is honest.
+    /// Accepts the primary's pre-prepare if the request is authentic: it came from the client's node, or f + 1 replicas
+    /// voted for it, at least one of which is correct.
     pub(crate) fn accept_offer(&mut self, seq: Seq) {
         let Some(slot) = self.log.get(seq).filter(|slot| slot.accepted.is_none()) else {
             return;
@@ -94,7 +94,7 @@ impl Pbft {
         }
     }
 
-    /// Looks again at what the primary offers: more requests are known now.
+    /// Retries the pending pre-prepares after a new request has arrived.
     fn accept_offers(&mut self) {
         let slots = self.log.slots.iter();
         let open = slots.filter(|(_, slot)| slot.offered.is_some() && slot.accepted.is_none());
@@ -103,8 +103,9 @@ impl Pbft {
         }
     }
 
-    /// Accepts, in this view, a value that is kept already, and says so once the disk knows. A node never accepts two values at one number of one
-    /// view, also not after a restart; nor another one than it knows to be committed.
+    /// Pre-prepares a stored value in this view, and sends the prepare once that is durable. A replica never accepts
+    /// two values for one sequence number and view, even across restarts, nor a value that differs from one it knows to
+    /// be committed.
     pub(crate) fn accept(&mut self, seq: Seq, digest: Digest) {
         let (view, me) = (self.view, self.id);
         let Some(slot) = self.log.slot(seq) else { return };
@@ -156,7 +157,7 @@ impl Pbft {
         self.advance();
     }
 
-    /// Goes on with a number as far as the votes allow: to prepared, and to committed.
+    /// Advances a sequence number to prepared, and then to committed, if it has enough votes.
     pub(crate) fn look_at(&mut self, seq: Seq) {
         let (view, me) = (self.view, self.id);
         let (quorum, counts_all) = (self.quorum(), self.is(Mutant::VotesCountedTwice));
@@ -186,7 +187,7 @@ impl Pbft {
         }
     }
 
-    /// A value is committed, if this node has it. The disk must know before it is executed.
+    /// Marks a value as committed, if this replica stores it. It must be durable before it is executed.
     pub(crate) fn commit(&mut self, seq: Seq, digest: Digest) {
         let Some(slot) = self.log.slot(seq).filter(|slot| slot.committed.is_none()) else {
             return;

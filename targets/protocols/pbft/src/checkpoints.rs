@@ -1,5 +1,4 @@
-//! Checkpoints: states that nodes take at the same numbers, so that the log before them can go (OSDI 1999, §4.3); and bringing
-//! them to nodes that lack too much.
+//! Checkpoints and garbage collection of the log (OSDI 1999, §4.3), and state transfer to lagging replicas.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +10,10 @@ use crate::message::{Message, Record, Seq};
 use crate::requests::Executed;
 use crate::{Mutant, Pbft};
 
-/// How many checkpoints of each node are remembered.
+/// The number of checkpoint messages retained per replica.
 const HEARD_MAX: usize = 4;
 
-/// All that is replicated.
+/// The replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct State {
     executed: Executed,
@@ -22,7 +21,7 @@ struct State {
     machine: Vec<u8>,
 }
 
-/// A state that this node has.
+/// A checkpoint stored at this replica.
 #[derive(Clone, Debug)]
 pub(crate) struct Checkpoint {
     pub(crate) digest: Digest,
@@ -31,7 +30,7 @@ pub(crate) struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// A piece of it, said to be of the state after the request of this number.
+    /// Returns the chunk at `offset`, labeled as part of checkpoint `seq`.
     pub(crate) fn piece(&self, seq: Seq, offset: u64, bytes_max: usize) -> Message {
         let size = self.state.len();
         let start = usize::try_from(offset).unwrap_or(usize::MAX).min(size);
@@ -45,30 +44,30 @@ impl Checkpoint {
     }
 }
 
-/// A state that is on its way to this node.
+/// An incoming state transfer.
 #[derive(Debug)]
 pub(crate) struct Incoming {
     seq: Seq,
     digest: Digest,
     state: Vec<u8>,
-    /// Whom it was asked of last, in the order of those who have it, and when.
+    /// The current source, as an index into the replicas that have the checkpoint.
     turn: usize,
     asked_at: Time,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Checkpoints {
-    /// Those that this node has, from the stable one on.
+    /// This replica's checkpoints, starting at the stable one.
     pub(crate) own: BTreeMap<Seq, Checkpoint>,
-    /// By node: the latest that it says it has.
+    /// The latest checkpoints that each replica has announced.
     heard: BTreeMap<NodeId, BTreeMap<Seq, Digest>>,
-    /// What was executed by the moment of each snapshot that the host was asked for.
+    /// The executed requests at the time of each snapshot requested from the host.
     asked_for: BTreeMap<Seq, Executed>,
     pub(crate) incoming: Option<Incoming>,
 }
 
 impl Checkpoints {
-    /// The latest that this node has.
+    /// The latest local checkpoint.
     pub(crate) fn newest(&self) -> Option<Seq> {
         self.own.keys().next_back().copied()
     }
@@ -81,14 +80,14 @@ impl Checkpoints {
         }
     }
 
-    /// Who has a state.
+    /// The replicas that have announced this checkpoint.
     fn holders(&self, seq: Seq, digest: Digest) -> Vec<NodeId> {
         let has = |heard: &BTreeMap<Seq, Digest>| heard.get(&seq) == Some(&digest);
         let holders = self.heard.iter().filter(|(_, heard)| has(heard));
         holders.map(|(id, _)| *id).collect()
     }
 
-    /// The latest state after `than` that so many nodes have.
+    /// The latest checkpoint after `than` that at least `enough` replicas have announced.
     fn latest(&self, than: Seq, enough: usize) -> Option<(Seq, Digest)> {
         let all = self.heard.values().flatten().filter(|(seq, _)| **seq > than);
         let all = all.map(|(seq, digest)| (*seq, *digest));
@@ -109,12 +108,12 @@ impl Pbft {
         }
     }
 
-    /// The host took the snapshot that it was asked for.
+    /// Turns the snapshot that the host has taken into a checkpoint.
     pub(crate) fn on_snapshot(&mut self, seq: Seq, machine: Vec<u8>) {
         let Some(executed) = self.checkpoints.asked_for.remove(&seq) else {
             return;
         };
-        // Others go on from a later state. That of the low water mark is kept: few may have it.
+        // Skip obsolete checkpoints, but keep the one at the low water mark: few replicas may have it.
         if seq < self.log.stable || self.checkpoints.own.contains_key(&seq) {
             return;
         }
@@ -131,7 +130,7 @@ impl Pbft {
         self.on_checkpoint(self.id, seq, digest);
     }
 
-    /// A node has a state. It is stable once a quorum has it.
+    /// Handles a checkpoint message. A checkpoint is stable once a quorum has it.
     pub(crate) fn on_checkpoint(&mut self, from: NodeId, seq: Seq, digest: Digest) {
         if seq < self.log.stable {
             return;
@@ -148,7 +147,7 @@ impl Pbft {
         }
     }
 
-    /// A state that this node has stands for everything up to it from now on.
+    /// Makes a local checkpoint the stable one, and discards the log up to it.
     fn build_upon(&mut self, seq: Seq) -> u64 {
         self.log.prune(seq);
         self.checkpoints.own = self.checkpoints.own.split_off(&seq);
@@ -158,7 +157,7 @@ impl Pbft {
         position
     }
 
-    /// Makes the view, the states and the log after the stable one the whole of what is persisted.
+    /// Replaces the durable log with the view, the checkpoints, and the entries after the stable checkpoint.
     fn rewrite_records(&mut self) -> u64 {
         let mut records = vec![Record::View(self.view)];
         let stable = self.log.stable;
@@ -197,7 +196,7 @@ impl Pbft {
         }
     }
 
-    /// Goes on from a state that this node has. Returns whether it is one.
+    /// Restores the state from a local checkpoint. Returns false if it is missing or cannot be decoded.
     pub(crate) fn begin_with(&mut self, seq: Seq) -> bool {
         let own = self.checkpoints.own.get(&seq);
         let Some(state) = own.and_then(|own| postcard::from_bytes::<State>(&own.state).ok()) else {
@@ -212,12 +211,12 @@ impl Pbft {
         true
     }
 
-    /// Whether the state after this request would help: this node has not come as far, and its log goes on from there.
+    /// Whether checkpoint `seq` is useful: it is ahead of execution and not below the low water mark.
     fn needs_state(&self, seq: Seq) -> bool {
         seq > self.execution.executed && seq >= self.log.stable
     }
 
-    /// Drops an incoming state that is no longer needed. To go on from it would be to go back.
+    /// Cancels a state transfer that is no longer needed, since installing it would roll the state back.
     fn drop_outdated_state(&mut self) {
         let incoming = self.checkpoints.incoming.as_ref();
         if incoming.is_some_and(|incoming| !self.needs_state(incoming.seq)) {
@@ -225,7 +224,7 @@ impl Pbft {
         }
     }
 
-    /// Fetches a state that f + 1 nodes have, where this node lacks so much that it does not get on.
+    /// If execution has stalled, fetches a checkpoint that f + 1 replicas have announced.
     pub(crate) fn fetch_if_stuck(&mut self) {
         self.drop_outdated_state();
         let enough = match self.is(Mutant::StateNotChecked) {
@@ -257,7 +256,7 @@ impl Pbft {
         self.fetch();
     }
 
-    /// Asks for the next piece.
+    /// Requests the next chunk.
     fn fetch(&mut self) {
         let Some(incoming) = &mut self.checkpoints.incoming else {
             return;
@@ -282,7 +281,7 @@ impl Pbft {
         }
     }
 
-    /// Takes a piece, and goes on from the state once it is whole and the one that others vouch for.
+    /// Appends a chunk. Installs the checkpoint once it is complete and matches the announced digest.
     pub(crate) fn on_piece(&mut self, seq: Seq, offset: u64, bytes: &[u8], done: bool) {
         self.drop_outdated_state();
         let is_next = |incoming: &mut Incoming| {
@@ -299,7 +298,7 @@ impl Pbft {
         }
         let is_vouched_for = Digest::of_bytes(&incoming.state) == incoming.digest;
         if !is_vouched_for && !self.is(Mutant::StateNotChecked) {
-            // Somebody lied: the next one is asked for all of it.
+            // Digest mismatch: restart the transfer from the next replica.
             incoming.state.clear();
             incoming.turn += 1;
             self.checkpoints.incoming = Some(incoming);

@@ -1,5 +1,5 @@
-//! The client's end of the protocol, which lives in the node that the client is connected to. It sends a request to all nodes,
-//! and believes what f + 1 of them answer alike, its own replica among them.
+//! The client side of the protocol, which runs in the node that the client is connected to. It broadcasts each request
+//! and waits for f + 1 matching replies, one of them from the local replica.
 
 use std::collections::BTreeMap;
 
@@ -10,40 +10,40 @@ use crate::message::{Message, Op, Request};
 use crate::reads::ReadMode;
 use crate::{Mutant, Pbft};
 
-/// How many requests may be open; further ones are refused.
+/// The maximum number of pending requests. Further ones are refused.
 const OPEN_MAX: usize = 1_024;
-/// A request that was sent so often without an answer is given up.
+/// A request is abandoned after this many transmissions without a result.
 const SENT_MAX: u32 = 50;
 
 /// How a request is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Way {
-    /// It gets a number.
+    /// Ordered by the three-phase protocol.
     Ordered(Op),
-    /// All are asked for their state as it is.
+    /// The read-only optimization: every replica executes the query on its current state.
     Asked(Vec<u8>),
 }
 
-/// A request of a client of this node.
+/// A pending request from a local client.
 #[derive(Debug)]
 struct Open {
     way: Way,
-    /// When it was last sent, and how often.
+    /// The time of the last transmission; `sent` counts the transmissions.
     sent_at: Time,
     sent: u32,
     answers: BTreeMap<NodeId, Vec<u8>>,
-    /// This node was brought a state in which the request is executed already: it will have no answer of its own.
+    /// A state transfer skipped over this request, so the local replica will not reply to it.
     is_passed: bool,
 }
 
-/// The requests of this node's clients.
+/// The requests of local clients.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
     open: BTreeMap<RequestId, Open>,
 }
 
 impl Pbft {
-    /// A client of this node asks for something that gets a number.
+    /// Submits a local client's operation for ordering.
     pub(crate) fn submit(&mut self, id: RequestId, op: Op) {
         self.open(id, Way::Ordered(op));
     }
@@ -73,7 +73,7 @@ impl Pbft {
         self.send_request(id);
     }
 
-    /// Sends a request to all nodes, this one included.
+    /// Sends a request to all replicas, including this one.
     fn send_request(&mut self, id: RequestId) {
         let Some(open) = self.clients.open.get_mut(&id) else {
             return;
@@ -96,7 +96,7 @@ impl Pbft {
         }
     }
 
-    /// A node answers a request of this node's client.
+    /// Handles a replica's reply to a local client's request.
     pub(crate) fn on_reply(&mut self, from: NodeId, id: RequestId, ordered: bool, result: Vec<u8>) {
         let believes_first = self.is(Mutant::FirstAnswerBelieved);
         let Some(open) = self.clients.open.get_mut(&id) else {
@@ -113,7 +113,7 @@ impl Pbft {
         self.weigh(id);
     }
 
-    /// Answers a request once enough nodes say the same.
+    /// Completes a request once it has enough matching replies.
     fn weigh(&mut self, id: RequestId) {
         let Some(open) = self.clients.open.get(&id) else {
             return;
@@ -143,7 +143,7 @@ impl Pbft {
         }
     }
 
-    /// A read that was asked of all, and answered in different ways since somebody writes, gets a number like any other.
+    /// Resubmits a read-only request as an ordered one, for example when concurrent writes made the replies differ.
     fn order_after_all(&mut self, id: RequestId, query: Vec<u8>) {
         if let Some(open) = self.clients.open.get_mut(&id) {
             open.way = Way::Ordered(Op::Read(query));
@@ -162,7 +162,7 @@ impl Pbft {
         });
     }
 
-    /// Sends again what has no answer, and gives up what never gets one.
+    /// Retransmits requests that have no result yet, and abandons those that reach the retry limit.
     pub(crate) fn repeat_requests(&mut self) {
         let after_us = self.options.repeat_after_us;
         let open = self.clients.open.iter();
@@ -182,7 +182,7 @@ impl Pbft {
         }
     }
 
-    /// This node was brought a state: it will not execute itself what was executed by then.
+    /// After a state transfer, marks the pending requests that the new state already includes.
     pub(crate) fn pass_requests(&mut self) {
         let open = self.clients.open.iter_mut();
         let passed = open

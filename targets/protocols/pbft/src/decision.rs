@@ -1,9 +1,9 @@
-//! What a new view begins with: a pure function of the reports of those who left the last one, so that every node can check
-//! what the primary says (TOCS 2002, §4.5 and its figure of the decision procedure).
+//! The view-change decision procedure (TOCS 2002, §4.5 and its figure of the procedure). It is a pure function of the
+//! view-change messages, so every backup can verify the new primary's choice.
 //!
-//! Nothing here is signed, so a report proves nothing but what its sender says of itself. That a value was prepared is
-//! therefore believed only if a quorum of reports does not contradict it, and f + 1 nodes say that it was pre-prepared then or
-//! later: one of these is honest.
+//! Messages are not signed, so a view-change message is only its sender's claim. A value that is claimed as prepared is
+//! selected only if a quorum of messages does not contradict it, and f + 1 replicas, at least one of them correct,
+//! pre-prepared it in that view or a later one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,16 +13,16 @@ use crate::digest::Digest;
 use crate::message::{Seq, Value, View, ViewChange};
 use crate::size::Size;
 
-/// What a new view begins with.
+/// The initial state of a new view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Decision {
-    /// The state that it builds upon.
+    /// The starting checkpoint.
     pub(crate) checkpoint: (Seq, Digest),
-    /// The values at the numbers after that, without a gap.
+    /// The values for the consecutive sequence numbers after the checkpoint.
     pub(crate) values: Vec<Value>,
 }
 
-/// One report, with its sets by number.
+/// A view-change message, with its sets P and Q indexed by sequence number.
 struct Report<'a> {
     stable: Seq,
     checkpoints: &'a [(Seq, Digest)],
@@ -47,7 +47,7 @@ impl<'a> Report<'a> {
         }
     }
 
-    /// Whether it says that nothing else was prepared at a number than this value, in this view or later.
+    /// Whether this message covers `seq` and shows no conflicting value prepared there in `view` or later.
     fn allows(&self, seq: Seq, view: View, digest: Digest) -> bool {
         let allows =
             |(last, held, _): &(View, Digest, &Value)| *last < view || *last == view && *held == digest;
@@ -55,7 +55,8 @@ impl<'a> Report<'a> {
     }
 }
 
-/// Decides by these reports, or not yet: more of them may be needed. At most `window` numbers can be under way.
+/// Runs the decision procedure. Returns `None` if it needs more view-change messages. `window` is the distance between
+/// the water marks.
 pub(crate) fn decide(changes: &[(NodeId, ViewChange)], size: &Size, window: u64) -> Option<Decision> {
     if changes.len() < size.quorum() {
         return None;
@@ -69,7 +70,7 @@ pub(crate) fn decide(changes: &[(NodeId, ViewChange)], size: &Size, window: u64)
     let mut found: Vec<Found> = numbers
         .map(|seq| value_at(seq, &reports, size))
         .collect::<Option<_>>()?;
-    // One liar could claim the last number there is: free ones at the end need not be filled.
+    // A faulty replica could claim the highest sequence number, so do not fill trailing gaps with null requests.
     while found.last() == Some(&Found::Free) {
         found.pop();
     }
@@ -81,16 +82,16 @@ pub(crate) fn decide(changes: &[(NodeId, ViewChange)], size: &Size, window: u64)
     Some(Decision { checkpoint, values })
 }
 
-/// What is known of a number.
+/// The decision for one sequence number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Found {
-    /// It keeps this value, which may have been committed.
+    /// This value may have committed, so the new view keeps it.
     Kept(Value),
-    /// Nothing was committed there.
+    /// No value can have committed.
     Free,
 }
 
-/// The latest state that an honest node has, and that a quorum does not lie beyond.
+/// The latest checkpoint that f + 1 replicas have and that is at or above the low water marks of a quorum.
 fn latest_checkpoint(reports: &[Report<'_>], size: &Size) -> Option<(Seq, Digest)> {
     let known: BTreeSet<_> = reports.iter().flat_map(|report| report.checkpoints).collect();
     let holds = |checkpoint: &&&(Seq, Digest)| {
@@ -102,7 +103,7 @@ fn latest_checkpoint(reports: &[Report<'_>], size: &Size) -> Option<(Seq, Digest
     known.iter().rev().find(holds).map(|found| **found)
 }
 
-/// What a number keeps, if these reports decide that.
+/// The decision for `seq`, if these messages determine one.
 fn value_at(seq: Seq, reports: &[Report<'_>], size: &Size) -> Option<Found> {
     let mut candidates: Vec<_> = reports
         .iter()
@@ -145,7 +146,7 @@ mod tests {
 
     const BEGINNING: (Seq, Digest) = (Seq(0), Digest::NOTHING);
 
-    /// A report of what was prepared, and so pre-prepared, at some numbers: `(number, view, value)`.
+    /// A view-change message from `(sequence number, view, value)` tuples. Prepared values also count as pre-prepared.
     fn report(prepared: &[(u64, u64, u64)], pre_prepared: &[(u64, u64, u64)]) -> ViewChange {
         let all = prepared.iter().chain(pre_prepared);
         ViewChange {

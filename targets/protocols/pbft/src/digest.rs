@@ -1,34 +1,34 @@
-//! Digests: a value, a state or a message is named by its hash, since nobody can find another one with the same.
+//! Collision-resistant digests, which identify values, checkpoints and messages.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-/// The SHA-256 of something's encoding.
+/// A SHA-256 digest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Digest([u8; 32]);
 
 impl Digest {
-    /// Stands for the state that all nodes begin with.
+    /// The digest that represents the initial state.
     pub const NOTHING: Self = Self([0; 32]);
 
-    /// That of bytes.
+    /// Hashes bytes.
     #[must_use]
     pub fn of_bytes(bytes: &[u8]) -> Self {
         Self(Sha256::digest(bytes).into())
     }
 
-    /// That of a value's encoding.
+    /// Hashes the encoding of a value.
     ///
     /// # Panics
-    /// Never: what the nodes say to each other can always be encoded.
+    /// Never for protocol messages, which always encode.
     #[must_use]
     pub fn of(value: &impl Serialize) -> Self {
         Self::of_bytes(&postcard::to_stdvec(value).expect("messages always encode"))
     }
 
-    /// Its first bytes as a number, which tells any two apart that come up in a run.
+    /// The first eight bytes as an integer, enough to distinguish the digests of one run.
     pub(crate) fn short(self) -> u64 {
         let [a, b, c, d, e, f, g, h, ..] = self.0;
         u64::from_be_bytes([a, b, c, d, e, f, g, h])

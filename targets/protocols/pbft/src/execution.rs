@@ -1,4 +1,4 @@
-//! Executing what is committed, in its order, and telling the nodes of the clients what came of it.
+//! Executes committed requests in order, and sends the replies to the clients' nodes.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,38 +8,38 @@ use crate::message::{Message, Op, Request, Seq, Value};
 use crate::requests::Executed;
 use crate::{Mutant, Pbft};
 
-/// How many replies are kept, for nodes that did not get them.
+/// The number of replies cached for retransmission.
 const REPLIES_MAX: usize = 4_096;
 
 #[derive(Debug, Default)]
 pub(crate) struct Execution {
-    /// Everything up to here is executed.
+    /// The last executed sequence number.
     pub(crate) executed: Seq,
-    /// When something last was.
+    /// The time of the last execution.
     pub(crate) at: Time,
     /// The requests that were executed.
     pub(crate) done: Executed,
-    /// Nobody reads here until this number is executed: the node may have been as far in an earlier life, and must not be seen
-    /// to go back.
+    /// Unordered reads are refused until this sequence number is executed. An earlier incarnation may have executed
+    /// this far, and reads must not go back in time.
     pub(crate) floor: Seq,
-    /// The position of the records that hold the state which this life began with, or was brought.
+    /// The log position that makes the restored or transferred checkpoint durable.
     pub(crate) restored_position: u64,
-    /// What the state machine is asked for, in order, until its answers come.
+    /// The purposes of the outstanding state machine calls, in order.
     pub(crate) pending: VecDeque<Purpose>,
-    /// The latest replies.
+    /// The reply cache.
     replies: BTreeMap<RequestId, Vec<u8>>,
-    /// Their requests, the oldest first.
+    /// The keys of the reply cache, oldest first.
     replied: VecDeque<RequestId>,
 }
 
-/// What an answer of the state machine is for.
+/// The purpose of a state machine call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// A request was executed at its number.
+    /// An ordered request.
     Ordered,
-    /// A node asks for a read that takes no number.
+    /// A read-only request.
     Asked,
-    /// A client of this node reads its state.
+    /// A local read.
     Local,
 }
 
@@ -57,7 +57,7 @@ impl Execution {
 }
 
 impl Pbft {
-    /// Executes what is committed and on this node's disk, up to the first gap.
+    /// Executes requests that are committed and locally durable, up to the first gap.
     pub(crate) fn advance(&mut self) {
         while let Some(value) = self.next_to_execute() {
             self.execution.executed = self.execution.executed.next();
@@ -81,7 +81,7 @@ impl Pbft {
     fn execute(&mut self, request: Request) {
         let Request { id, op } = request;
         self.waiting.remove(id);
-        // The primary may have given it two numbers.
+        // The primary may have assigned it two sequence numbers.
         if !self.execution.done.take(id) {
             return;
         }
@@ -97,7 +97,7 @@ impl Pbft {
         });
     }
 
-    /// The state machine has answered a request, whoever's it is: that is told to the node of its client.
+    /// Routes a result of the state machine to the client's node.
     pub(crate) fn on_result(&mut self, id: RequestId, result: Vec<u8>) {
         let Some(purpose) = self.execution.pending.pop_front() else {
             return;
@@ -122,14 +122,14 @@ impl Pbft {
         }
     }
 
-    /// The node of a client asks again for something that was executed.
+    /// Resends the cached reply to a retransmitted request.
     pub(crate) fn repeat_reply(&mut self, id: RequestId) {
         if let Some(result) = self.execution.replies.get(&id).cloned() {
             self.reply(id, true, result);
         }
     }
 
-    /// Another node asks for a read that takes no number.
+    /// Handles a read-only request.
     pub(crate) fn on_ask(&mut self, from: NodeId, id: RequestId, query: Vec<u8>) {
         if id.node == from && self.may_show_state() && !self.execution.done.contains(id) {
             self.lies.note_query(id, &query);
@@ -137,14 +137,14 @@ impl Pbft {
         }
     }
 
-    /// Reads the state as it is.
+    /// Queries the current state.
     pub(crate) fn look_up(&mut self, id: RequestId, query: Vec<u8>, purpose: Purpose) {
         self.execution.pending.push_back(purpose);
         self.out.effect(Effect::Read { id, query });
     }
 
-    /// Whether whoever reads here has never seen, and will never see, this node go back: all that it had executed before its last
-    /// start is executed again, and a crash now would lose nothing of what it shows.
+    /// Whether reads of the current state are monotonic: everything executed before the last restart has been executed
+    /// again, and a crash would not lose the state.
     pub(crate) fn may_show_state(&self) -> bool {
         let caught_up =
             self.execution.executed >= self.execution.floor || self.is(Mutant::LocalReadAfterRestart);

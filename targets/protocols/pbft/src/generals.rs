@@ -1,12 +1,12 @@
-//! The Byzantine generals, and their algorithm for oral messages, OM(m) (Lamport, Shostak and Pease 1982, §3).
+//! The Byzantine generals problem and the oral message algorithm OM(m) (Lamport, Shostak and Pease 1982, §3).
 //!
-//! A commander sends an order to his lieutenants. Some generals are traitors, and may tell each other one something else. All
-//! loyal lieutenants are to obey the same order, and that of the commander if he is loyal. With oral messages that can be had
-//! against m traitors if, and only if, there are 3m + 1 generals or more:
+//! A commander sends an order to his lieutenants. Some generals are traitors and may send conflicting messages. All
+//! loyal lieutenants must obey the same order, which must be the commander's if he is loyal. With oral messages, m
+//! traitors can be tolerated if and only if there are at least 3m + 1 generals:
 //!
-//! - OM(0): each lieutenant obeys what the commander has told him.
-//! - OM(m): each lieutenant passes on what the commander has told him, as the commander of OM(m − 1) among the others, and obeys
-//!   what most have been told.
+//! - OM(0): each lieutenant uses the order that he received from the commander.
+//! - OM(m): each lieutenant relays that order to the others, as the commander of OM(m − 1), and uses the majority of
+//!   the orders that he received.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,9 +14,9 @@ use std::fmt;
 /// An order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// To attack.
+    /// Attack.
     Attack,
-    /// To retreat, which is what a general does who is of two minds.
+    /// Retreat, the default when there is no majority.
     Retreat,
 }
 
@@ -32,14 +32,14 @@ impl fmt::Display for Order {
 /// A general; 1 is the commander.
 pub type General = usize;
 
-/// One general's word to another.
+/// An oral message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Word {
-    /// Who has said it to whom: the commander first, the speaker last.
+    /// The relay path: the commander first, the sender last.
     pub by: Vec<General>,
-    /// Who is told.
+    /// The recipient.
     pub to: General,
-    /// What is said.
+    /// The order that it carries.
     pub order: Order,
 }
 
@@ -54,25 +54,24 @@ impl fmt::Display for Word {
     }
 }
 
-/// What the generals have said, and what came of it.
+/// The messages and decisions of one run of the algorithm.
 #[derive(Clone, Debug, Default)]
 pub struct Council {
-    /// All that was said, in order.
+    /// All messages, in the order sent.
     pub words: Vec<Word>,
-    /// What each lieutenant obeys.
+    /// Each lieutenant's decision.
     pub obeyed: BTreeMap<General, Order>,
 }
 
-/// The generals, and how the traitors among them lie.
+/// The state of a run.
 struct Talk<'a> {
     traitors: &'a BTreeSet<General>,
-    /// What a traitor says instead of a word.
+    /// Chooses the order that a traitor sends in place of a message.
     lie: &'a mut dyn FnMut(&Word) -> Order,
     words: Vec<Word>,
 }
 
-/// Lets so many generals talk by OM(`m`), and tells what each lieutenant obeys. A traitor says what `lie` makes of each of his
-/// words.
+/// Runs OM(`m`) among `generals` generals. `lie` chooses the order in each message that a traitor sends.
 pub fn oral_messages(
     generals: usize,
     m: usize,
@@ -94,7 +93,7 @@ pub fn oral_messages(
 }
 
 impl Talk<'_> {
-    /// The last one in `by` commands the lieutenants. Returns what each makes of his order.
+    /// Runs OM(`m`) with the last general of the relay path as commander. Returns each lieutenant's decision.
     fn command(
         &mut self,
         m: usize,
@@ -140,7 +139,7 @@ impl Talk<'_> {
     }
 }
 
-/// What most have said; to retreat where they are even.
+/// The majority order, or retreat on a tie.
 fn most(heard: &[Order]) -> Order {
     let attack = heard.iter().filter(|order| **order == Order::Attack).count();
     match 2 * attack > heard.len() {
@@ -161,11 +160,11 @@ impl Council {
     }
 }
 
-/// Lies that follow from a number: the nth bit of it, mixed, decides the nth lie.
+/// A pseudorandom traitor strategy, determined by `seed`.
 pub fn lies(seed: u64) -> impl FnMut(&Word) -> Order {
     let mut state = seed;
     move |_| {
-        // SplitMix64: each number up to 2^n tries another row of the first lies, among others.
+        // SplitMix64, so that consecutive seeds give unrelated sequences.
         state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mixed = (state ^ (state >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         match (mixed ^ (mixed >> 27)) >> 63 {
@@ -179,14 +178,14 @@ pub fn lies(seed: u64) -> impl FnMut(&Word) -> Order {
 mod tests {
     use super::*;
 
-    /// Every set of so many traitors.
+    /// Every set of `count` traitors.
     fn traitors(generals: usize, count: usize) -> Vec<BTreeSet<General>> {
         let all = (0_u32..1 << generals).filter(|bits| bits.count_ones() as usize == count);
         all.map(|bits| (1..=generals).filter(|id| bits >> (id - 1) & 1 == 1).collect())
             .collect()
     }
 
-    /// Whether the generals agree against all traitors, and all their lies that are tried.
+    /// Whether the generals agree for every set of `m` traitors, with `tries` strategies each.
     fn always_agree(generals: usize, m: usize, tries: u64) -> bool {
         traitors(generals, m).iter().all(|traitors| {
             (0..tries).all(|seed| {

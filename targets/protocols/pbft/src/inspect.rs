@@ -1,4 +1,4 @@
-//! What the simulator's invariants see of a node.
+//! The node state that the simulator's invariant checks inspect.
 
 use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Version, Words};
 

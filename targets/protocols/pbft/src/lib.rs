@@ -1,48 +1,70 @@
-//! Practical Byzantine fault tolerance: nodes that agree although some of them lie.
+//! Practical Byzantine Fault Tolerance (PBFT): state machine replication that tolerates f Byzantine replicas out of
+//! 3f + 1.
 //!
-//! Miguel Castro and Barbara Liskov, *Practical Byzantine Fault Tolerance* (OSDI 1999), and *Practical Byzantine Fault Tolerance
-//! and Proactive Recovery* (ACM TOCS, 2002); Leslie Lamport, Robert Shostak and Marshall Pease, *The Byzantine Generals Problem*
-//! (ACM TOPLAS, 1982), whose algorithm for oral messages is [`generals`].
+//! See Miguel Castro and Barbara Liskov, *Practical Byzantine Fault Tolerance* (OSDI 1999) and *Practical Byzantine
+//! Fault Tolerance and Proactive Recovery* (ACM TOCS, 2002). [`generals`] implements the oral message algorithm from
+//! Leslie Lamport, Robert Shostak and Marshall Pease, *The Byzantine Generals Problem* (ACM TOPLAS, 1982).
 //!
-//! Of 3f + 1 nodes f may do anything: fall silent, or tell each other node something else. A *quorum* is 2f + 1 of them, so that
-//! any two share an honest one. The *primary* of a *view* gives each request a sequence number. Then
-//! - it says so in a *pre-prepare*, and who accepts that tells all in a *prepare*. With a quorum that agrees, a request is
-//!   *prepared*: no other can be at that number in this view (`agreement.rs`);
-//! - who knows that tells all in a *commit*. With a quorum of these it is *committed*: it keeps its number in every later view,
-//!   and is executed (`execution.rs`);
-//! - the node of the client gives it an answer that f + 1 nodes agree on (`client.rs`);
-//! - now and then nodes compare their states. A *checkpoint* that a quorum has is stable, and the log before it goes. The
-//!   stable one is the low *water mark*; no number is used that is far above it (`checkpoints.rs`);
-//! - where a request waits too long, the nodes go on to the next view (`view_change.rs`, `decision.rs`).
+//! # Protocol
 //!
-//! # What stands for signatures
+//! Replicas move through numbered *views*. In each view one replica is the *primary* and the others are *backups*. A
+//! faulty replica may do anything, such as stay silent or equivocate. A *quorum* is 2f + 1 replicas, so any two quorums
+//! intersect in a correct replica.
 //!
-//! A message comes from whom it says it comes from, and that is all: nobody can prove to a third node what a second one has said.
-//! The papers have signatures for that, or the protocol of 2002 without them, which this one follows. One rule takes their place:
-//! **what f + 1 nodes say is true, since one of them is honest.** So
-//! - a backup accepts a request only if it came from its client's node, or f + 1 nodes vote for it;
-//! - a report of a view change counts when f + 1 nodes vouch that it came to them as well;
-//! - what one report says was prepared counts when f + 1 say that it was pre-prepared;
-//! - a node that lacks something takes it from f + 1 nodes that say the same, or by a digest that they agree on.
+//! 1. **Pre-prepare.** The primary assigns a sequence number to a request and broadcasts the assignment.
+//! 2. **Prepare.** Each backup that accepts it broadcasts a prepare. With a quorum of matching votes, counting the
+//!    pre-prepare, the request is *prepared*.
+//! 3. **Commit.** Each replica that has prepared it broadcasts a commit. With a quorum of commits the request is
+//!    *committed*, and replicas execute it in sequence number order.
+//! 4. **Reply.** The client accepts a result once it has f + 1 matching replies.
 //!
-//! # The client's end
+//! Replicas take periodic *checkpoints*. A checkpoint that a quorum has is *stable*: the log up to it is discarded, and
+//! it becomes the *low water mark*. Sequence numbers above the *high water mark*, two checkpoint intervals later, are
+//! not used. If a request waits too long, a *view change* replaces the primary.
 //!
-//! In the papers a client is a machine of its own. Here its end of the protocol lives in the node that it is connected to, and so
-//! never lies, even where that node is a [traitor](splitbrain_consensus::Protocol::lie): what is forged is what leaves the node for
-//! the others (`lies.rs`).
+//! # Safety
 //!
-//! # What is here beyond the papers
+//! With at most f faulty replicas, no two requests are prepared with the same view and sequence number, and a committed
+//! request keeps its sequence number in all later views. Correct replicas therefore execute the same requests in the
+//! same order. [`ReadMode`] gives the guarantee of each kind of read.
 //!
-//! Nodes restart, and are honest again: what a node has accepted or prepared is on its disk before it says so. A view is left only
-//! when f + 1 nodes think that it should be, so that one node with a bad link does not fall out of step.
+//! # Differences from the papers
 //!
-//! # What is left out
+//! **No signatures.** A receiver knows the sender of a message but cannot prove it to a third replica. Like the 2002
+//! protocol, this one relies on *weak certificates* instead: f + 1 matching messages include one from a correct
+//! replica.
 //!
-//! Encryption and authentication of links, which the harness's network does not need; clients that lie; changes of membership;
-//! executing requests before they are committed; digests in place of whole replies; proactive recovery, so that f nodes may lie
-//! over the whole life of a cluster, and not f at a time.
+//! - A backup accepts a request only if it came from the client's node, or f + 1 replicas voted for it.
+//! - A forwarded view-change message is valid if f + 1 replicas acknowledge that they received it too.
+//! - A claim that a request was prepared is valid if f + 1 replicas pre-prepared that request.
+//! - A lagging replica accepts data only from f + 1 matching messages, or by a digest on which they agree.
 //!
-//! `pbft.rs` wires the parts together, and `mutants.rs` has the planted bugs.
+//! **Clients run inside nodes.** The client side of the protocol runs in the node that the client is connected to. It
+//! is always correct, even in a [traitor](splitbrain_consensus::Protocol::lie), which forges only its messages to other
+//! nodes.
+//!
+//! **Crash recovery.** A replica persists what it pre-prepares or prepares before it sends its vote, so it is still
+//! correct after a restart.
+//!
+//! **Suspicion precedes a view change.** A backup's timeout starts a view change only when f + 1 replicas suspect the
+//! primary, so one replica with a bad link does not leave the view alone.
+//!
+//! **Not implemented:** encryption and authentication of links, which the harness's network does not need; Byzantine
+//! clients; membership changes; tentative execution; digest replies; and proactive recovery, so the limit of f faulty
+//! replicas applies to the whole lifetime of a cluster.
+//!
+//! # Modules
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `pbft`, `protocol`, `output` | Replica state and recovery, input dispatch, output batching |
+//! | [`message`], `log`, `digest`, `size` | Messages and log records, the message log, digests, quorum sizes |
+//! | `agreement`, `execution` | The three phases; execution and replies |
+//! | `client`, `requests`, `reads` | The client side, request deduplication, read modes |
+//! | `checkpoints`, `repair` | Checkpoints and state transfer; status messages and retransmission |
+//! | `view_change`, `decision` | View changes and the decision procedure |
+//! | `lies`, `mutants` | Byzantine behavior and deliberate bugs, for testing |
+//! | `options`, `inspect` | Configuration; state for the simulator's invariant checks |
 
 mod agreement;
 mod checkpoints;

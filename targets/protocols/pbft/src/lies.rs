@@ -1,9 +1,10 @@
-//! How a traitor lies. Its own replica is honest, and so is its client's end: only what leaves it for the others is forged. It
-//! lies where it hurts:
+//! The Byzantine behavior of a traitor. Its replica and client side run correctly, and only its outgoing messages are
+//! forged:
 //!
-//! - as the primary it gives one number to different values, for different nodes, or to a request that nobody has made;
-//! - it votes for whatever each node has voted for, so that each may think that a quorum agrees with it;
-//! - it answers reads by what was so before, and leaves out of its reports what was prepared.
+//! - As primary it equivocates, sending different values for one sequence number to different backups, or it proposes a
+//!   request that no client made.
+//! - It echoes each replica's own vote back to it, so that each may believe that it has a quorum.
+//! - It returns stale results to reads, and omits prepared requests from its view-change messages.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,18 +14,18 @@ use crate::Pbft;
 use crate::digest::Digest;
 use crate::message::{Message, Op, Request, Seq, Value, View, ViewChange, Vote};
 
-/// How much a traitor remembers, to tell it later.
+/// The limit on the queries and results that a traitor retains for stale replies.
 const REMEMBERED_MAX: usize = 256;
-/// How many numbers it looks at, for votes that others want to hear.
+/// The number of recent log slots searched for votes to echo.
 const ECHOED_MAX: usize = 64;
 
-/// What a traitor remembers. An honest node remembers nothing.
+/// A traitor's record of past reads. It stays empty at a correct replica.
 #[derive(Debug, Default)]
 pub(crate) struct Lies {
     lies: bool,
-    /// What reads it was asked for.
+    /// The queries of read-only requests.
     queries: BTreeMap<RequestId, Vec<u8>>,
-    /// Two different answers to each query: the last, and the one before.
+    /// The last two distinct results of each query.
     results: BTreeMap<Vec<u8>, VecDeque<Vec<u8>>>,
 }
 
@@ -54,21 +55,21 @@ impl Lies {
         }
     }
 
-    /// What the same read was answered by before.
+    /// A different, earlier result of the same query.
     fn before(&self, id: RequestId, result: &[u8]) -> Option<Vec<u8>> {
         let results = self.results.get(self.queries.get(&id)?)?;
         results.iter().find(|before| *before != result).cloned()
     }
 }
 
-/// A number by which different nodes are told different things, and every traitor the same ones.
+/// A deterministic hash that varies by recipient and is the same at every traitor, so that traitors collude.
 fn choice(to: NodeId, seq: Seq) -> u64 {
     let mixed = (u64::from(to.0) << 32 ^ seq.0).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     mixed >> 33
 }
 
 impl Pbft {
-    /// What a traitor says to a node instead of this.
+    /// Returns what a traitor sends to `to` in place of `message`.
     pub(crate) fn forge(&mut self, to: NodeId, message: &Message) -> Lie<Message> {
         self.lies.lies = true;
         match message {
@@ -102,7 +103,7 @@ impl Pbft {
                     ..change.clone()
                 })])
             }
-            // Some are not told that the view has begun.
+            // Withhold the new-view message from some replicas.
             Message::NewView(_) if to.0.is_multiple_of(2) => Lie::Instead(Vec::new()),
             Message::Learned { first, values } => Lie::Instead(vec![Message::Learned {
                 first: *first,
@@ -115,17 +116,17 @@ impl Pbft {
                 }])
             }
             Message::Piece { seq, offset, .. } => Lie::Instead(self.older_piece(*seq, *offset)),
-            // What its clients ask for is not the traitor's to forge.
+            // In particular, client requests are never forged.
             _ => Lie::Truth,
         }
     }
 
-    /// Another value for the same number.
+    /// A possibly conflicting value for the same sequence number.
     fn another_value(&self, to: NodeId, seq: Seq, value: &Value) -> Value {
         let Value::Request(request) = value else {
             return value.clone();
         };
-        // Now and then all nodes are told the same, which nobody has asked for.
+        // Occasionally send all backups the same fabricated request.
         if choice(NodeId(0), seq).is_multiple_of(8)
             && let Some(op) = self.another_op(request)
         {
@@ -137,7 +138,7 @@ impl Pbft {
         }
     }
 
-    /// What another request asks for.
+    /// The operation of some other write request.
     fn another_op(&self, request: &Request) -> Option<Op> {
         let held = self.log.slots.values().rev().take(ECHOED_MAX);
         let values = held.filter_map(|slot| slot.value(slot.held()?));
@@ -150,7 +151,7 @@ impl Pbft {
             .cloned()
     }
 
-    /// Votes for what a node itself has voted for.
+    /// Prepare and commit messages that echo the recipient's own votes.
     fn what_it_wants(&self, to: NodeId, view: View) -> Vec<Message> {
         let slots = self.log.slots.iter().rev().take(ECHOED_MAX);
         let votes: Vec<Vote> = slots
@@ -168,7 +169,7 @@ impl Pbft {
         }
     }
 
-    /// The same piece of the oldest state that this node has.
+    /// The corresponding chunk of the oldest local checkpoint.
     fn older_piece(&self, seq: Seq, offset: u64) -> Vec<Message> {
         let oldest = self.checkpoints.own.values().next();
         let piece = oldest.map(|own| own.piece(seq, offset, self.options.state_piece_bytes));

@@ -1,4 +1,4 @@
-//! What a node holds of each sequence number above its low water mark.
+//! The message log: a replica's state for each sequence number above its low water mark.
 
 use std::collections::BTreeMap;
 
@@ -7,16 +7,16 @@ use splitbrain_consensus::NodeId;
 use crate::digest::Digest;
 use crate::message::{Seq, Value, View};
 
-/// What nodes have voted for. Of each node the first vote counts: who says two things is not heard twice.
+/// The votes for one sequence number. Only the first vote of each replica counts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Votes {
     by_node: BTreeMap<NodeId, Digest>,
-    /// How often each vote arrived, for the planted bug that counts that.
+    /// The number of votes received per digest, including duplicates. Only a mutant uses it.
     arrived: BTreeMap<Digest, usize>,
 }
 
 impl Votes {
-    /// Takes a vote.
+    /// Records a vote.
     pub(crate) fn add(&mut self, node: NodeId, digest: Digest) {
         let first = *self.by_node.entry(node).or_insert(digest);
         if first == digest {
@@ -24,22 +24,22 @@ impl Votes {
         }
     }
 
-    /// How many nodes have voted for a value.
+    /// The number of replicas that voted for `digest`.
     pub(crate) fn count(&self, digest: Digest) -> usize {
         self.by_node.values().filter(|vote| **vote == digest).count()
     }
 
-    /// The planted bug: how many votes have arrived, whoever gave them.
+    /// For the mutant: the number of votes received for `digest`, including duplicates.
     pub(crate) fn count_arrived(&self, digest: Digest) -> usize {
         self.arrived.get(&digest).copied().unwrap_or_default()
     }
 
-    /// What a node has voted for.
+    /// The vote of `node`.
     pub(crate) fn of(&self, node: NodeId) -> Option<Digest> {
         self.by_node.get(&node).copied()
     }
 
-    /// The values that were voted for.
+    /// The distinct digests that have votes.
     pub(crate) fn digests(&self) -> Vec<Digest> {
         let mut digests: Vec<_> = self.by_node.values().copied().collect();
         digests.sort();
@@ -48,28 +48,28 @@ impl Votes {
     }
 }
 
-/// One sequence number.
+/// The state of one sequence number.
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
-    /// The values that may be asked for, by digest.
+    /// The known values, by digest.
     values: BTreeMap<Digest, Value>,
-    /// The set Q: what was pre-prepared here, and in which view last.
+    /// The set Q: each pre-prepared digest, with the latest view in which it was pre-prepared.
     pub(crate) pre_prepared: BTreeMap<Digest, View>,
-    /// The set P: what was last prepared here.
+    /// The set P: the latest prepared digest and its view.
     pub(crate) prepared: Option<(View, Digest)>,
-    /// What the primary of this view says, until somebody vouches that a client asked for it.
+    /// The primary's pre-prepare in this view, which is not accepted until the request is known to be authentic.
     pub(crate) offered: Option<Digest>,
-    /// What this node has accepted in this view.
+    /// The pre-prepare that this replica accepted in this view.
     pub(crate) accepted: Option<Digest>,
-    /// Who has accepted what in this view.
+    /// The prepare votes in this view.
     pub(crate) prepares: Votes,
-    /// Who knows what to be prepared in this view.
+    /// The commit votes in this view.
     pub(crate) commits: Votes,
-    /// What others say was committed here.
+    /// The values that other replicas report as committed.
     pub(crate) learned: Votes,
-    /// What was committed.
+    /// The committed digest.
     pub(crate) committed: Option<Digest>,
-    /// The position of the record by which the disk knows what was committed.
+    /// The log position that makes the committed value durable.
     pub(crate) position: u64,
 }
 
@@ -78,25 +78,25 @@ impl Slot {
         self.values.get(&digest)
     }
 
-    /// Keeps a value. Returns its digest.
+    /// Stores a value and returns its digest.
     pub(crate) fn keep(&mut self, value: Value) -> Digest {
         let digest = Digest::of(&value);
         self.values.entry(digest).or_insert(value);
         digest
     }
 
-    /// What stands here, as far as this node knows.
+    /// The committed digest, or else the accepted one.
     pub(crate) fn held(&self) -> Option<Digest> {
         self.committed.or(self.accepted)
     }
 
-    /// What was pre-prepared here in a view.
+    /// The digest that was pre-prepared in `view`.
     pub(crate) fn pre_prepared_in(&self, view: View) -> Option<Digest> {
         let mut all = self.pre_prepared.iter();
         all.find(|(_, last)| **last == view).map(|(digest, _)| *digest)
     }
 
-    /// What this node had accepted in a view before it started again, it has accepted still.
+    /// Restores the votes that this replica cast in `view` before a restart.
     pub(crate) fn accept_again(&mut self, view: View, me: NodeId) {
         if let Some(digest) = self.pre_prepared_in(view) {
             self.accepted = Some(digest);
@@ -107,7 +107,7 @@ impl Slot {
         }
     }
 
-    /// Another view begins: nothing is accepted in it yet.
+    /// Clears the per-view state.
     pub(crate) fn begin_view(&mut self) {
         (self.offered, self.accepted) = (None, None);
         (self.prepares, self.commits) = (Votes::default(), Votes::default());
@@ -117,7 +117,7 @@ impl Slot {
 /// The sequence numbers above the low water mark.
 #[derive(Debug, Default)]
 pub(crate) struct Log {
-    /// The low water mark h: a state stands for all up to here.
+    /// The low water mark h: the sequence number of the stable checkpoint.
     pub(crate) stable: Seq,
     pub(crate) slots: BTreeMap<Seq, Slot>,
 }
@@ -127,19 +127,19 @@ impl Log {
         self.slots.get(&seq)
     }
 
-    /// What is held of a number; nothing is of those up to the low water mark.
+    /// Returns the slot for `seq`, creating it if needed, or `None` at or below the low water mark.
     pub(crate) fn slot(&mut self, seq: Seq) -> Option<&mut Slot> {
         (seq > self.stable).then(|| self.slots.entry(seq).or_default())
     }
 
-    /// The last number at which something stands.
+    /// The highest sequence number with an accepted or committed value.
     pub(crate) fn last(&self) -> Seq {
         let mut held = self.slots.iter().rev();
         held.find(|(_, slot)| slot.held().is_some())
             .map_or(self.stable, |(seq, _)| *seq)
     }
 
-    /// A state stands for everything up to here.
+    /// Advances the low water mark and discards the slots up to it.
     pub(crate) fn prune(&mut self, stable: Seq) {
         if stable > self.stable {
             self.slots = self.slots.split_off(&stable.next());
@@ -147,8 +147,8 @@ impl Log {
         }
     }
 
-    /// The committed values from `first` on, up to `end` or the first gap: at most `most` of them, and about `bytes`, but one
-    /// at least.
+    /// The committed values from `first` up to `end` or the first gap. Returns at most `most` values and about `bytes`
+    /// bytes, but the byte limit never excludes the first value.
     pub(crate) fn committed(&self, first: Seq, end: Seq, most: usize, mut bytes: usize) -> Vec<Value> {
         let mut values = Vec::new();
         for seq in (first.0..=end.0).map(Seq).take(most) {

@@ -1,69 +1,69 @@
-//! What the nodes say to each other, and what they keep.
+//! Protocol messages and durable log records.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{NodeId, RequestId};
 
 use crate::digest::Digest;
 
-/// A period with one primary, from 1. The members take turns.
+/// A view number, starting at 1. The members take turns as primary.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct View(pub u64);
 
 impl View {
-    /// The view after this one.
+    /// The next view.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 }
 
-/// A sequence number: a place in the order of requests, from 1; 0 is before the first.
+/// A sequence number, starting at 1. Zero precedes the first request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Seq(pub u64);
 
 impl Seq {
-    /// The number after this one.
+    /// The next sequence number.
     #[must_use]
     pub fn next(self) -> Self {
         self.plus(1)
     }
 
-    /// The number so many places further on.
+    /// Adds an offset, saturating.
     #[must_use]
     pub fn plus(self, places: u64) -> Self {
         Self(self.0.saturating_add(places))
     }
 }
 
-/// What a client asks for.
+/// A client operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Op {
     /// A command of the state machine, in its own encoding.
     Write(Vec<u8>),
-    /// A query of the state machine, which takes its place in the order like a write.
+    /// A query of the state machine, ordered like a write.
     Read(Vec<u8>),
 }
 
-/// A request as the node of its client sends it to all.
+/// A client request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Request {
-    /// Names it, and the node of its client.
+    /// Identifies the request and the client's node.
     pub id: RequestId,
-    /// What is asked for.
+    /// The operation.
     pub op: Op,
 }
 
-/// What a sequence number can be given to.
+/// The value assigned to a sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Value {
-    /// Nothing: the null request, by which a new view fills a gap.
+    /// The null request, with which a new view fills a gap.
     Null,
     /// A client's request.
     Request(Request),
 }
 
 impl Value {
-    /// The request, if it is one.
+    /// The request ID, or `None` for the null request.
     #[must_use]
     pub fn id(&self) -> Option<RequestId> {
         match self {
@@ -72,7 +72,7 @@ impl Value {
         }
     }
 
-    /// About how large it is when encoded, in bytes.
+    /// The approximate encoded size in bytes.
     pub(crate) fn approximate_bytes(&self) -> usize {
         const HEADER: usize = 24;
         match self {
@@ -84,180 +84,180 @@ impl Value {
     }
 }
 
-/// A vote for the value of this digest at a sequence number.
+/// A vote for a digest at a sequence number.
 pub type Vote = (Seq, Digest);
 
-/// What a node reports when it leaves its view.
+/// A view-change message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ViewChange {
-    /// The view that it wants.
+    /// The view that the sender is moving to.
     pub view: View,
-    /// Its low water mark: it says nothing of what stands at this number or below.
+    /// The sender's low water mark. The message covers only higher sequence numbers.
     pub stable: Seq,
-    /// The states that it has, by the number of the last request in them.
+    /// The sequence numbers and digests of the sender's checkpoints.
     pub checkpoints: Vec<(Seq, Digest)>,
-    /// The set P: at each number the value that was last prepared here, and in which view.
+    /// The set P: for each sequence number, the latest prepared value and its view.
     pub prepared: Vec<(Seq, View, Value)>,
-    /// The set Q: at each number what was pre-prepared here, and in which view last.
+    /// The set Q: for each sequence number, the pre-prepared digests, each with its latest view.
     pub pre_prepared: Vec<(Seq, View, Digest)>,
 }
 
-/// Reports by which the primary of a view proves what it begins with.
+/// A new-view message: the view-change messages from which the view's initial state follows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewView {
     /// The view.
     pub view: View,
-    /// The reports, by their senders.
+    /// The view-change messages, by sender.
     pub changes: Vec<(NodeId, ViewChange)>,
 }
 
-/// Where a node stands, which it tells all others from time to time. Whoever can help it does.
+/// A status message. Replicas broadcast it periodically, so that peers can retransmit what the sender has missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {
-    /// Its view.
+    /// The sender's view.
     pub view: View,
-    /// Whether it takes part in that view, or waits for it to begin.
+    /// Whether that view is active at the sender, as opposed to pending.
     pub active: bool,
-    /// What that view began with, if it knows.
+    /// The digest of that view's new-view message, if the sender has it.
     pub new_view: Option<Digest>,
-    /// Whether it thinks that the primary should be replaced.
+    /// Whether the sender suspects the primary.
     pub suspects: bool,
-    /// Up to here it has executed everything.
+    /// The last executed sequence number.
     pub executed: Seq,
-    /// Its low water mark.
+    /// The low water mark.
     pub stable: Seq,
-    /// A restarted node may have been here: it needs everything up to this number to be decided.
+    /// The sequence number that the sender may have executed before a restart. It needs all up to there to commit.
     pub needs: Seq,
 }
 
-/// What is persisted. Replayed in order after a restart.
+/// A durable log record. Records are replayed in order after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The node takes part in no earlier view any more.
+    /// The replica entered this view and no longer participates in earlier ones.
     View(View),
     /// A value was pre-prepared in a view.
     PrePrepared {
-        /// Where.
+        /// The sequence number.
         seq: Seq,
-        /// In which view.
+        /// The view.
         view: View,
-        /// What.
+        /// The value.
         value: Value,
     },
-    /// The value of this digest, which was pre-prepared before, is prepared.
+    /// A pre-prepared value became prepared.
     Prepared {
-        /// Where.
+        /// The sequence number.
         seq: Seq,
-        /// In which view.
+        /// The view.
         view: View,
-        /// What.
+        /// The digest of the value.
         digest: Digest,
     },
-    /// A value was committed, as others say.
+    /// A value committed that this replica had not prepared.
     Learned {
-        /// Where.
+        /// The sequence number.
         seq: Seq,
-        /// What.
+        /// The value.
         value: Value,
     },
-    /// A state, after a request.
+    /// A checkpoint.
     Checkpoint {
-        /// The number of that request.
+        /// The last sequence number that it includes.
         seq: Seq,
         /// The encoded state.
         state: Vec<u8>,
-        /// Whether it stands for everything up to there.
+        /// Whether it is the stable checkpoint.
         stable: bool,
     },
 }
 
-/// A message.
+/// A message between replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// A client's request, from its node to all. Another node cannot say this for it.
+    /// A client request, broadcast by the client's node. Other nodes cannot forward it.
     Request(Request),
-    /// The primary gives numbers to values.
+    /// The primary assigns consecutive sequence numbers to values.
     PrePrepare {
-        /// Its view.
+        /// The view.
         view: View,
-        /// The number of the first value; the others follow it.
+        /// The sequence number of the first value.
         first: Seq,
         /// The values.
         values: Vec<Value>,
     },
-    /// The sender has accepted these.
+    /// The sender accepted these pre-prepares.
     Prepare {
-        /// In this view.
+        /// The view.
         view: View,
-        /// One for each number.
+        /// One vote per sequence number.
         votes: Vec<Vote>,
     },
-    /// The sender knows that a quorum has accepted these.
+    /// The sender has prepared these values.
     Commit {
-        /// In this view.
+        /// The view.
         view: View,
-        /// One for each number.
+        /// One vote per sequence number.
         votes: Vec<Vote>,
     },
-    /// The sender has this state, on its disk.
+    /// The sender has a durable checkpoint.
     Checkpoint {
-        /// After the request of this number.
+        /// The checkpoint's sequence number.
         seq: Seq,
         /// The digest of the state.
         digest: Digest,
     },
-    /// The sender leaves its view.
+    /// The sender has left its view.
     ViewChange(ViewChange),
-    /// The sender vouches for what others have reported to it.
+    /// A view-change acknowledgment: the sender received these view-change messages.
     Vouch {
-        /// For this view.
+        /// The view that they are for.
         view: View,
-        /// The digest of each report, by its sender.
+        /// The digest of each view-change message, by sender.
         seen: Vec<(NodeId, Digest)>,
     },
-    /// A view begins.
+    /// Starts a view.
     NewView(NewView),
-    /// Where the sender stands.
+    /// The sender's status.
     Standing(Standing),
-    /// What was committed.
+    /// Committed values with consecutive sequence numbers, for a lagging replica.
     Learned {
-        /// The number of the first value; the others follow it.
+        /// The sequence number of the first value.
         first: Seq,
         /// The values.
         values: Vec<Value>,
     },
-    /// The receiver is asked for a piece of a state.
+    /// Requests a chunk of a checkpoint.
     Fetch {
-        /// After the request of this number.
+        /// The checkpoint's sequence number.
         seq: Seq,
-        /// From this byte on.
+        /// The byte offset of the chunk.
         offset: u64,
     },
-    /// A piece of a state.
+    /// A chunk of a checkpoint.
     Piece {
-        /// After the request of this number.
+        /// The checkpoint's sequence number.
         seq: Seq,
-        /// Where it belongs, in bytes.
+        /// The byte offset of the chunk.
         offset: u64,
-        /// The piece.
+        /// The data.
         bytes: Vec<u8>,
-        /// Whether it is the last one.
+        /// Whether this is the last chunk.
         done: bool,
     },
-    /// A read that takes no number: the receiver answers from its state as it is.
+    /// A read-only request, which the receiver executes on its current state without ordering it.
     Ask {
         /// The request.
         id: RequestId,
         /// The state machine's own encoding.
         query: Vec<u8>,
     },
-    /// The answer to a request, to the node of its client.
+    /// A reply, sent to the client's node.
     Reply {
         /// The request.
         id: RequestId,
-        /// Whether it was executed at its number, or answers an `Ask`.
+        /// True for an ordered request, false for a read-only one.
         ordered: bool,
-        /// What the state machine answered.
+        /// The result from the state machine.
         result: Vec<u8>,
     },
 }

@@ -1,32 +1,32 @@
-//! The planted bugs. Each breaks one rule that the protocol rests on, and is chosen at run time. A harness that misses one of
-//! them would miss the same mistake in a real system.
+//! Mutants: deliberate bugs, selected at run time, that each break one rule of the protocol. A harness that misses one
+//! would miss the same bug in a real system.
 
 use splitbrain_consensus::{Planted, describe_mutants};
 
-/// A planted bug.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
-    /// A value counts as prepared when 2f nodes have accepted it, the primary among them.
+    /// A value is prepared with 2f votes, including the primary's.
     PreparedByTwoF,
-    /// f + 1 nodes count as a quorum.
+    /// A quorum is f + 1 replicas.
     QuorumOfFPlusOne,
-    /// A vote counts each time that it arrives.
+    /// Duplicate votes are counted.
     VotesCountedTwice,
-    /// Who leaves a view does not say what was prepared.
+    /// View-change messages omit the prepared requests.
     PreparedLeftOut,
-    /// What was prepared is forgotten by a restart.
+    /// A restart loses the set of prepared requests.
     PreparedForgotten,
-    /// A client is given the first answer of any node.
+    /// The client accepts the first reply.
     FirstAnswerBelieved,
-    /// The primary's word is enough that a client has asked for something.
+    /// Backups accept a pre-prepare without authenticating its request.
     RequestNotChecked,
-    /// A state is taken from one node that offers it.
+    /// State transfer trusts a single replica.
     StateNotChecked,
-    /// A restarted node answers local reads before it has caught up.
+    /// A restarted replica serves local reads before it has caught up.
     LocalReadAfterRestart,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::PreparedByTwoF,

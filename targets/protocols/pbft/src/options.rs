@@ -1,26 +1,26 @@
-//! The settings of a node.
+//! Node configuration.
 
 use splitbrain_consensus::options::{self, OptionError, Setting};
 
 use crate::mutants::Mutant;
 
-/// Timeouts, limits, and the planted bug. Times are in microseconds of the node's own clock.
+/// Timeouts, limits and the mutant. Times are in microseconds on the node's own clock.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// How long nothing may be executed, while something waits for it, before a node wants another primary. It doubles with
-    /// each view that brings nothing.
+    /// The view-change timeout: how long execution may stall with a request pending before a replica suspects the
+    /// primary. It doubles with each view that executes nothing.
     pub patience_us: u64,
-    /// How often a node tells the others where it stands.
+    /// The interval between status messages.
     pub heartbeat_interval_us: u64,
-    /// After how long a request that has no answer is sent again.
+    /// The retransmission timeout for requests.
     pub repeat_after_us: u64,
-    /// A checkpoint is taken after so many requests. Twice as many may be under way.
+    /// The number of requests between checkpoints. The water marks are twice this far apart.
     pub checkpoint_interval: u64,
-    /// The most values or votes in one message.
+    /// The maximum number of values or votes per message.
     pub message_values_max: usize,
-    /// The size of one piece of a state, bytes.
+    /// The chunk size for state transfer, in bytes.
     pub state_piece_bytes: usize,
-    /// The planted bug, if any.
+    /// The enabled mutant, if any.
     pub mutant: Option<Mutant>,
 }
 

@@ -1,4 +1,4 @@
-//! What the host is to do, gathered until it asks. Votes that come up together leave in one message.
+//! Buffers output until the host collects it, and batches votes into messages.
 
 use splitbrain_consensus::{Effect, NodeId, Ready};
 
@@ -7,9 +7,9 @@ use crate::message::{Message, Record, Seq, Value, View, Vote};
 #[derive(Debug)]
 pub(crate) struct Output {
     ready: Ready<Message, Record>,
-    /// The position up to which everything is on disk.
+    /// The log position up to which records are durable.
     persisted: u64,
-    /// What is to be told to all others once it is on disk.
+    /// Pre-prepares and votes to broadcast once their records are durable.
     proposals: Vec<(Seq, Value)>,
     prepares: Vec<Vote>,
     commits: Vec<Vote>,
@@ -26,12 +26,12 @@ impl Output {
         }
     }
 
-    /// The message may leave at once.
+    /// Sends a message immediately.
     pub(crate) fn send(&mut self, to: NodeId, message: Message) {
         self.ready.messages.push((to, message));
     }
 
-    /// The message may leave once all that is recorded so far is on disk.
+    /// Sends a message once all records written so far are durable.
     pub(crate) fn send_after(&mut self, to: NodeId, message: Message) {
         self.ready.messages_after.push((to, message));
     }
@@ -48,7 +48,7 @@ impl Output {
         self.commits.push(vote);
     }
 
-    /// Turns what was gathered into messages of a view to these nodes, with at most so many values in each.
+    /// Batches the buffered pre-prepares and votes into messages to `others`, with at most `most` values in each.
     pub(crate) fn gather(&mut self, view: View, others: &[NodeId], most: usize) {
         let mut messages = Vec::new();
         let mut proposals = std::mem::take(&mut self.proposals).into_iter().peekable();
@@ -77,7 +77,7 @@ impl Output {
         }
     }
 
-    /// Forgets what was gathered and has not left: it was meant for a view that is over.
+    /// Discards the unsent pre-prepares and votes of a view that has ended.
     pub(crate) fn forget_votes(&mut self) {
         self.proposals.clear();
         self.prepares.clear();
@@ -88,14 +88,14 @@ impl Output {
         self.ready.effects.push(effect);
     }
 
-    /// Has the record persisted. Returns the position that it will have.
+    /// Appends a record and returns its log position.
     pub(crate) fn record(&mut self, record: Record) -> u64 {
         self.ready.records.push(record);
         self.ready.sync = true;
         self.position_so_far()
     }
 
-    /// Makes these records the whole of what is persisted.
+    /// Replaces the durable log with these records.
     pub(crate) fn replace_records(&mut self, records: Vec<Record>) -> u64 {
         self.ready.records = records;
         self.ready.replace_log = true;
@@ -103,7 +103,7 @@ impl Output {
         self.position_so_far()
     }
 
-    /// The position by which all that is recorded so far is on disk.
+    /// The log position that covers all records written so far.
     fn position_so_far(&self) -> u64 {
         self.ready.position + u64::from(!self.ready.records.is_empty())
     }
@@ -116,7 +116,7 @@ impl Output {
         position <= self.persisted
     }
 
-    /// Hands out what is to be done.
+    /// Takes the buffered output.
     pub(crate) fn take(&mut self) -> Ready<Message, Record> {
         self.ready.position = self.position_so_far();
         let position = self.ready.position;

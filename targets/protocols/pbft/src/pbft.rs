@@ -1,4 +1,4 @@
-//! The state of a node, and what all its parts use.
+//! Replica state, recovery, and shared helpers.
 
 use splitbrain_consensus::{Incarnation, NodeId, RequestId, Setup, Time};
 
@@ -16,10 +16,10 @@ use crate::requests::Waiting;
 use crate::size::Size;
 use crate::view_change::Changing;
 
-/// The most that values in one message take, bytes.
+/// The maximum size of the values in one message, in bytes.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 128 * 1024;
 
-/// A node without its input and output.
+/// A PBFT replica, as a state machine without I/O.
 #[derive(Debug)]
 pub struct Pbft {
     pub(crate) id: NodeId,
@@ -28,13 +28,13 @@ pub struct Pbft {
     pub(crate) options: Options,
     pub(crate) now: Time,
 
-    /// The view that it is in, or waits for. It takes part in no earlier one.
+    /// The current view, active or pending. The replica does not participate in earlier ones.
     pub(crate) view: View,
-    /// Whether that view has begun, as far as this node knows.
+    /// Whether the current view has started at this replica.
     pub(crate) active: bool,
-    /// The position of the records by which the disk knows the view.
+    /// The log position that makes the current view durable.
     pub(crate) view_position: u64,
-    /// As the primary, the last number that it gave away.
+    /// At the primary, the last assigned sequence number.
     pub(crate) numbered: Seq,
     pub(crate) log: Log,
     pub(crate) waiting: Waiting,
@@ -71,7 +71,7 @@ impl Pbft {
         };
         node.execution.at = now;
         if records.is_empty() {
-            // A primary that has led must know that when it starts again.
+            // Persist the first view, so that its primary can tell a restart from a first start.
             node.view_position = node.out.record(Record::View(node.view));
             return node;
         }
@@ -107,8 +107,8 @@ impl Pbft {
         }
     }
 
-    /// A node that starts again goes on where its disk says. The first view begins by itself; of a later one it must be told
-    /// what it began with. Whoever led a view leads it no more, since it may not know all that it has said.
+    /// Resumes from the replayed log. View 1 is active at once, but a later view needs its new-view message again. A
+    /// restarted primary resigns, because it may not remember every message that it sent.
     fn rejoin(&mut self) {
         self.active = self.view == View(1);
         self.changing.resigns = self.leads_by_turn();
@@ -133,17 +133,17 @@ impl Pbft {
         self.options.mutant == Some(mutant)
     }
 
-    /// Whether it is this node's turn to lead the view.
+    /// Whether this replica is the designated primary of the current view.
     pub(crate) fn leads_by_turn(&self) -> bool {
         self.size.primary(self.view) == self.id
     }
 
-    /// Whether it leads: its view has begun, and it has not given up.
+    /// Whether this replica is acting as primary: the view is active and it has not resigned.
     pub(crate) fn leads(&self) -> bool {
         self.active && self.leads_by_turn() && !self.changing.resigns
     }
 
-    /// How many nodes are a quorum, where one planted bug counts too few.
+    /// The quorum size, which one mutant reduces.
     pub(crate) fn quorum(&self) -> usize {
         match self.is(Mutant::QuorumOfFPlusOne) {
             true => self.size.weak(),
@@ -151,17 +151,17 @@ impl Pbft {
         }
     }
 
-    /// How many numbers may be under way above the low water mark.
+    /// The distance between the low and high water marks.
     pub(crate) fn window(&self) -> u64 {
         2 * self.options.checkpoint_interval
     }
 
-    /// The last number that may be used now: the high water mark.
+    /// The high water mark: the highest sequence number that may be used.
     pub(crate) fn high_mark(&self) -> Seq {
         self.log.stable.plus(self.window())
     }
 
-    /// Whether the request is of a client of this node, in this life.
+    /// Whether the request is from a client of this incarnation of this node.
     pub(crate) fn is_mine(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }
@@ -183,8 +183,8 @@ impl Pbft {
         }
     }
 
-    /// Whether a value may stand at a number because somebody asked for it: its own node has said so to this one, or it was
-    /// executed and will not be again.
+    /// Whether a value is safe to accept: it is null, it came directly from the client's node, or it was already
+    /// executed and will be skipped.
     pub(crate) fn is_known(&self, value: &Value, digest: crate::Digest) -> bool {
         match value {
             Value::Null => true,

@@ -1,4 +1,4 @@
-//! The protocol behind the contract: inputs are dispatched here, and outputs gathered.
+//! The [`Protocol`] implementation, which dispatches inputs and collects outputs.
 
 use splitbrain_consensus::{
     CatchUp, Lie, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Time, Version,
@@ -15,7 +15,7 @@ impl Protocol for Pbft {
     type ReadMode = ReadMode;
     type Options = Options;
 
-    /// What this node's state machine says is one answer of several.
+    /// The local state machine's result is only one of the replies that the client needs.
     const TAKES_RESULTS: bool = true;
 
     fn start(setup: Setup<Options>, records: Vec<Record>, now: Time) -> Self {
@@ -34,7 +34,7 @@ impl Protocol for Pbft {
     }
 
     fn receive(&mut self, from: NodeId, message: Message) {
-        // Who is no member has no say.
+        // Ignore messages from non-members.
         if !self.size.members().contains(&from) {
             return;
         }
@@ -82,7 +82,7 @@ impl Protocol for Pbft {
         self.on_snapshot(Seq(version.0), snapshot);
     }
 
-    /// The members are fixed here: it is only taken up where it is so already.
+    /// Membership is static, so only a request for the current members succeeds.
     fn change_members(&mut self, mut members: Vec<NodeId>) -> bool {
         members.sort_unstable();
         members.dedup();
@@ -97,7 +97,7 @@ impl Protocol for Pbft {
         }
     }
 
-    /// A primary can only give up, and the next one follows from the view.
+    /// A primary can only resign, and the view number determines its successor.
     fn transfer_leadership(&mut self, to: NodeId) -> bool {
         let is_next = self.leads() && self.size.primary(self.view.next()) == to;
         self.changing.resigns |= is_next;

@@ -1,16 +1,17 @@
-//! The ways to read.
+//! Read modes.
 
 use serde::{Deserialize, Serialize};
 
 /// How a read is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ReadMode {
-    /// The read gets a sequence number, like a write. Linearizable, whoever lies.
+    /// The read is ordered like a write. Linearizable, even with Byzantine replicas.
     Log,
-    /// All nodes are asked at once, and all but f must answer alike; else it is ordered after all. Linearizable while nobody
-    /// lies, where no value comes back: nodes in different states may answer alike.
+    /// The read-only optimization: queries all replicas and needs n − f matching replies, or else falls back to
+    /// ordering the read. Linearizable if no replica is Byzantine and values never recur, since replicas in different
+    /// states could otherwise return matching replies.
     ReadOnly,
-    /// The node answers from its own state, and asks nobody: a prefix of the order, arbitrarily old.
+    /// Reads the local state, which reflects a prefix of the order and may be arbitrarily stale.
     Local,
 }
 

@@ -1,5 +1,5 @@
-//! Getting over what was lost. Nodes tell from time to time where they stand; who knows more than one that does not get on
-//! sends it what it lacks.
+//! Recovery from message loss. Replicas broadcast their status periodically, and peers retransmit what a stalled
+//! replica is missing.
 
 use std::collections::BTreeMap;
 
@@ -10,16 +10,16 @@ use crate::digest::Digest;
 use crate::message::{Message, Seq, Standing, Value, View, Vote};
 use crate::pbft::MESSAGE_BYTES_MAX;
 
-/// A request that its node has not repeated for so many intervals is forgotten.
+/// A pending request expires after this many retransmission intervals without a retransmission.
 const FORGET_AFTER_REPEATS: u64 = 5;
-/// How many committed values are sent at once to a node that lacks them.
+/// The maximum number of committed values sent to a lagging replica at once.
 const LEARNED_MAX: usize = 256;
 
 #[derive(Debug)]
 pub(crate) struct Repair {
-    /// When this node tells next where it stands.
+    /// When to send the next status message.
     pub(crate) next_heartbeat: Time,
-    /// Where the others stand.
+    /// The latest status of each peer.
     others: BTreeMap<NodeId, Standing>,
 }
 
@@ -31,14 +31,14 @@ impl Repair {
         }
     }
 
-    /// Who wants to replace the primary of a view.
+    /// The peers that suspect the primary of `view`.
     pub(crate) fn suspecting(&self, view: View) -> Vec<NodeId> {
         let others = self.others.iter();
         let suspecting = others.filter(|(_, standing)| standing.view == view && standing.suspects);
         suspecting.map(|(id, _)| *id).collect()
     }
 
-    /// How many nodes are in a view that began with this.
+    /// The number of peers that are active in `view` with this new-view message.
     pub(crate) fn began_with(&self, view: View, new_view: Digest) -> usize {
         let is_in = |standing: &&Standing| {
             standing.view == view && standing.active && standing.new_view == Some(new_view)
@@ -48,7 +48,7 @@ impl Repair {
 }
 
 impl Pbft {
-    /// What is done from time to time.
+    /// Runs the periodic tasks.
     pub(crate) fn beat(&mut self) {
         let interval_us = self.options.heartbeat_interval_us;
         self.repair.next_heartbeat = self.now.plus_micros(interval_us);
@@ -94,7 +94,7 @@ impl Pbft {
         self.leave_if_suspected();
         self.begin_if_proven();
         self.fill_up_to(standing.needs);
-        // What it lacks may just be on its way, unless that is a lot.
+        // A small lag may only be messages in flight.
         let is_stuck = before.is_some_and(|before| before.executed == standing.executed);
         let lacks = self.execution.executed.0.saturating_sub(standing.executed.0);
         if is_stuck || lacks > LEARNED_MAX as u64 {
@@ -102,7 +102,7 @@ impl Pbft {
         }
     }
 
-    /// Sends a node that does not get on what it lacks.
+    /// Retransmits what a lagging replica is missing.
     fn help(&mut self, to: NodeId, standing: &Standing) {
         let is_outside = standing.view < self.view || standing.view == self.view && !standing.active;
         if is_outside
@@ -128,7 +128,7 @@ impl Pbft {
         }
     }
 
-    /// Says again what this node has said in its view, from a number on.
+    /// Retransmits this replica's pre-prepares and votes in the current view, starting at `first`.
     fn repeat_votes(&mut self, to: NodeId, first: Seq) {
         let (view, most) = (self.view, self.options.message_values_max);
         let first = first.max(self.log.stable.next());
@@ -167,7 +167,7 @@ impl Pbft {
         }
     }
 
-    /// Others say what was committed. What f + 1 of them say is so.
+    /// Handles values that a peer reports as committed. A value commits with f + 1 matching reports.
     pub(crate) fn on_learned(&mut self, from: NodeId, first: Seq, values: Vec<Value>) {
         let end = self.execution.executed.max(self.log.stable).plus(self.window());
         if first > end {

@@ -1,4 +1,4 @@
-//! Which requests there are, and which were executed.
+//! Pending requests, and deduplication of executed ones.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,26 +8,26 @@ use splitbrain_consensus::{Incarnation, NodeId, RequestId, Time};
 use crate::digest::Digest;
 use crate::message::{Request, Value};
 
-/// How many requests of one node are remembered that wait for their turn; further ones are dropped, and come again.
+/// The maximum number of pending requests per client node. Further ones are dropped and later retransmitted.
 const WAITING_MAX: usize = 1_024;
-/// How many executed requests of one node are told apart.
+/// The number of executed request IDs retained per client node.
 const REMEMBERED_MAX: usize = 2_048;
 
-/// The requests that were executed: a part of the state, and so the same at every node that has come as far.
+/// The executed requests. This is part of the replicated state, so replicas at the same sequence number agree on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Executed(BTreeMap<NodeId, Latest>);
 
-/// Those of one node's latest life.
+/// The executed requests of a node's latest incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Latest {
     incarnation: Incarnation,
-    /// Up to this number nothing is executed any more: who knows whether it was.
+    /// Requests up to this number are rejected, because they may already have been executed.
     forgotten: u64,
     seqs: BTreeSet<u64>,
 }
 
 impl Executed {
-    /// Whether the request was executed, or comes too late to be.
+    /// Whether the request was executed or is too old to execute.
     pub(crate) fn contains(&self, id: RequestId) -> bool {
         let Some(latest) = self.0.get(&id.node) else {
             return false;
@@ -37,7 +37,7 @@ impl Executed {
                 && (id.seq <= latest.forgotten || latest.seqs.contains(&id.seq))
     }
 
-    /// Takes the request, unless it was taken before or comes too late.
+    /// Marks the request as executed. Returns false if it is a duplicate or too old.
     pub(crate) fn take(&mut self, id: RequestId) -> bool {
         if self.contains(id) {
             return false;
@@ -59,28 +59,28 @@ impl Executed {
     }
 }
 
-/// A request that its client's node has sent to this one, and that was not executed yet.
+/// A request that was received from the client's node and is not yet executed.
 #[derive(Clone, Debug)]
 pub(crate) struct Known {
     pub(crate) request: Request,
     digest: Digest,
-    /// Since when it waits.
+    /// When it was first received.
     pub(crate) since: Time,
-    /// When it was last sent.
+    /// When it was last received.
     heard_at: Time,
 }
 
-/// The requests that wait to be executed.
+/// The requests awaiting execution.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     known: BTreeMap<RequestId, Known>,
     by_node: BTreeMap<NodeId, usize>,
-    /// Those that this node has yet to give a number to, as the primary.
+    /// At the primary, the requests that have no sequence number yet.
     pub(crate) unnumbered: VecDeque<RequestId>,
 }
 
 impl Waiting {
-    /// Takes note of a request that came from its own node. Returns whether it is a new one.
+    /// Records a request received from the client's node. Returns whether it was added.
     pub(crate) fn note(&mut self, request: Request, now: Time) -> bool {
         let id = request.id;
         if let Some(known) = self.known.get_mut(&id) {
@@ -103,7 +103,7 @@ impl Waiting {
         true
     }
 
-    /// Whether the client's node has itself said that this is asked for.
+    /// Whether exactly this request was received from the client's node.
     pub(crate) fn is_asked_for(&self, id: RequestId, digest: Digest) -> bool {
         self.known.get(&id).is_some_and(|known| known.digest == digest)
     }
@@ -112,7 +112,7 @@ impl Waiting {
         self.known.get(&id).map(|known| &known.request)
     }
 
-    /// The request was executed, or nobody asks for it any more.
+    /// Removes an executed or expired request.
     pub(crate) fn remove(&mut self, id: RequestId) {
         if self.known.remove(&id).is_some()
             && let Some(count) = self.by_node.get_mut(&id.node)
@@ -121,7 +121,7 @@ impl Waiting {
         }
     }
 
-    /// Drops what its node has not repeated for so long: its client is gone.
+    /// Drops requests that were not retransmitted within `after_us`, since their clients are gone.
     pub(crate) fn drop_unheard(&mut self, now: Time, after_us: u64) {
         let known = self.known.iter();
         let gone = known.filter(|(_, known)| now.micros_since(known.heard_at) > after_us);
@@ -130,17 +130,17 @@ impl Waiting {
         }
     }
 
-    /// Since when the oldest request waits.
+    /// The arrival time of the oldest pending request.
     pub(crate) fn oldest(&self) -> Option<Time> {
         self.known.values().map(|known| known.since).min()
     }
 
-    /// All that wait.
+    /// The IDs of all pending requests.
     pub(crate) fn ids(&self) -> impl Iterator<Item = RequestId> + '_ {
         self.known.keys().copied()
     }
 
-    /// Drops what was executed by the time that a state was taken.
+    /// Drops the requests that a restored checkpoint already includes.
     pub(crate) fn drop_executed(&mut self, executed: &Executed) {
         let done: Vec<_> = self.ids().filter(|id| executed.contains(*id)).collect();
         done.into_iter().for_each(|id| self.remove(id));

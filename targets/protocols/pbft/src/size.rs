@@ -1,17 +1,17 @@
-//! How many nodes must agree, so that it does not matter who lies.
+//! Quorum sizes for Byzantine fault tolerance.
 
 use splitbrain_consensus::NodeId;
 
 use crate::message::View;
 
-/// The members, and the numbers that follow from how many they are.
+/// The members of a cluster and the thresholds that follow from their number.
 #[derive(Clone, Debug)]
 pub struct Size {
     members: Vec<NodeId>,
 }
 
 impl Size {
-    /// Of these members.
+    /// Sorts and deduplicates `members`.
     #[must_use]
     pub fn new(mut members: Vec<NodeId>) -> Self {
         members.sort_unstable();
@@ -25,31 +25,31 @@ impl Size {
         &self.members
     }
 
-    /// f: how many of them may lie, fewer than a third.
+    /// f: the number of Byzantine replicas tolerated, less than a third of the members.
     #[must_use]
     pub fn traitors(&self) -> usize {
         self.members.len().saturating_sub(1) / 3
     }
 
-    /// How many are a quorum: 2f + 1 of 3f + 1. Any two quorums share more nodes than may lie.
+    /// The quorum size, 2f + 1 out of 3f + 1. Any two quorums share more than f replicas.
     #[must_use]
     pub fn quorum(&self) -> usize {
         (self.members.len() + self.traitors()) / 2 + 1
     }
 
-    /// f + 1: one of so many tells the truth.
+    /// f + 1, the size of a weak certificate: it includes at least one correct replica.
     #[must_use]
     pub fn weak(&self) -> usize {
         self.traitors() + 1
     }
 
-    /// All but f: as many as can be waited for.
+    /// n − f: the most replies that a node can wait for.
     #[must_use]
     pub fn present(&self) -> usize {
         self.members.len() - self.traitors()
     }
 
-    /// Who leads a view.
+    /// The primary of `view`.
     #[must_use]
     pub fn primary(&self, view: View) -> NodeId {
         let turn = view.0.saturating_sub(1) % self.members.len().max(1) as u64;

@@ -1,12 +1,12 @@
-//! Replacing a primary that does not do its work (OSDI 1999, §4.4; TOCS 2002, §4.5).
+//! View changes, which replace a faulty primary (OSDI 1999, §4.4; TOCS 2002, §4.5).
 //!
-//! 1. A node that waits too long says so. It stays in its view until f + 1 nodes think the same, so that neither a liar nor a
-//!    node with a bad link drives the others on.
-//! 2. Who leaves a view reports what was prepared and pre-prepared there, to all.
-//! 3. Everybody vouches for the reports that came to him. This stands for the signatures of the paper: what f + 1 nodes have
-//!    had from a sender it has really sent, since one of them is honest.
-//! 4. The next primary hands out reports of a quorum. From these each node finds out by itself what the view begins with
-//!    (`decision.rs`).
+//! 1. A replica whose timer expires announces that it suspects the primary. It stays in the view until f + 1 replicas
+//!    do so, so that neither a Byzantine replica nor one with a bad link can force a view change.
+//! 2. A replica that leaves the view broadcasts a view-change message with what it prepared and pre-prepared.
+//! 3. Each replica acknowledges the view-change messages that it receives. Acknowledgments replace signatures: a
+//!    message that f + 1 replicas acknowledge is authentic, since one of them is correct.
+//! 4. The new primary broadcasts a new-view message that contains a quorum of view-change messages. Each replica
+//!    computes the view's initial state from them (`decision.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,41 +17,41 @@ use crate::digest::Digest;
 use crate::message::{Message, NewView, Record, Seq, Value, View, ViewChange};
 use crate::{Mutant, Pbft};
 
-/// How often patience doubles at most.
+/// The maximum number of times that the view-change timeout doubles.
 const DOUBLED_MAX: u32 = 4;
-/// A request that waits for so many patiences is reason enough to replace a primary that serves others.
+/// A request that waits this many timeouts makes the primary suspect, even if it serves other requests.
 const NEGLECTED_AFTER: u64 = 4;
 
 #[derive(Debug)]
 pub(crate) struct Changing {
-    /// How many views in a row have brought nothing.
+    /// The number of consecutive views that executed nothing.
     pub(crate) failed: u32,
-    /// Since when this node is in its view, or waits for it.
+    /// When this replica entered its view, active or pending.
     began: Time,
-    /// Whether it was the primary of this view, and gives up.
+    /// Whether this replica is the view's primary and has resigned.
     pub(crate) resigns: bool,
-    /// Whether it has reported for this view.
+    /// Whether this replica has sent its view-change message for this view.
     has_reported: bool,
-    /// Since when a quorum wants this view or a later one.
+    /// When a quorum of view-change messages for this view or later ones was reached.
     is_due_since: Option<Time>,
-    /// By sender: the latest report.
+    /// The latest view-change message from each replica.
     reports: BTreeMap<NodeId, (Digest, ViewChange)>,
-    /// By node: for which reports it vouches, and of which view.
+    /// The view-change messages that each replica has acknowledged, and their view.
     vouched: BTreeMap<NodeId, (View, BTreeMap<NodeId, Digest>)>,
-    /// By sender: what a view that has not begun here may begin with.
+    /// The new-view messages for views that have not started here, by sender.
     offers: BTreeMap<NodeId, Offer>,
-    /// The reports by which this node, as the primary, could not decide what its view begins with.
+    /// At the primary, the last set of view-change messages that did not suffice for a decision.
     undecided: Vec<(NodeId, Digest)>,
-    /// What this view began with.
+    /// The new-view message that started this view.
     pub(crate) new_view: Option<(Digest, NewView)>,
 }
 
-/// What a node says that a view begins with.
+/// A received new-view message that is not yet verified.
 #[derive(Debug)]
 struct Offer {
     digest: Digest,
     new_view: NewView,
-    /// The digests of its reports, in their order.
+    /// The digests of its view-change messages, in order.
     reports: Vec<Digest>,
 }
 
@@ -71,7 +71,7 @@ impl Changing {
         }
     }
 
-    /// How many nodes vouch for a report.
+    /// The number of replicas that acknowledged a view-change message.
     fn vouchers(&self, view: View, sender: NodeId, digest: Digest) -> usize {
         let vouches = |(of, seen): &&(View, BTreeMap<NodeId, Digest>)| {
             *of == view && seen.get(&sender) == Some(&digest)
@@ -79,7 +79,7 @@ impl Changing {
         self.vouched.values().filter(vouches).count()
     }
 
-    /// The digests of the reports that came for a view.
+    /// The digests of the view-change messages received for `view`.
     fn seen(&self, view: View) -> BTreeMap<NodeId, Digest> {
         let reports = self.reports.iter().filter(|(_, (_, change))| change.view == view);
         reports.map(|(sender, (digest, _))| (*sender, *digest)).collect()
@@ -95,10 +95,10 @@ impl Pbft {
         self.options.patience_us << self.changing.failed.min(DOUBLED_MAX)
     }
 
-    /// Whether this node thinks that the primary should be replaced.
+    /// Whether this replica suspects the primary.
     pub(crate) fn suspects(&self) -> bool {
         if !self.active {
-            // It waits for a primary already; but one that started again will not begin its view.
+            // A view change is already in progress, but a restarted primary will never start its view.
             return self.changing.resigns;
         }
         let (patience_us, since) = (self.patience_us(), |time| self.now.micros_since(time));
@@ -110,7 +110,7 @@ impl Pbft {
             || waits_us >= NEGLECTED_AFTER * patience_us
     }
 
-    /// Leaves the view if enough nodes want that, or if its primary gives up itself.
+    /// Starts a view change if f + 1 replicas suspect the primary, or the primary resigns.
     pub(crate) fn leave_if_suspected(&mut self) {
         let view = self.view;
         let others = self.repair.suspecting(view);
@@ -122,7 +122,7 @@ impl Pbft {
         }
     }
 
-    /// Reports for a view that this node was in before it started again, where nobody tells it what that began with.
+    /// After a restart, sends a view-change message for the recovered view if no new-view message arrives in time.
     pub(crate) fn report_if_left_alone(&mut self) {
         let is_told = self.active || self.changing.has_reported;
         if !is_told && self.now.micros_since(self.changing.began) >= self.patience_us() {
@@ -132,7 +132,8 @@ impl Pbft {
         }
     }
 
-    /// Goes on to the next view where the primary of this one does not begin it, though a quorum has reported.
+    /// Moves to the next view if a quorum sent view-change messages but the new primary has not started the view in
+    /// time.
     pub(crate) fn give_up_waiting(&mut self) {
         if self.active || !self.changing.has_reported {
             return;
@@ -148,7 +149,7 @@ impl Pbft {
         }
     }
 
-    /// Leaves the view for a later one, and takes part in nothing until that begins.
+    /// Starts a view change. The replica takes no part in agreement until `view` starts.
     fn change_view(&mut self, view: View) {
         self.enter(view);
         self.active = false;
@@ -168,13 +169,13 @@ impl Pbft {
         (changing.has_reported, changing.is_due_since) = (false, None);
     }
 
-    /// Tells all what was prepared and pre-prepared here.
+    /// Broadcasts this replica's view-change message.
     pub(crate) fn report(&mut self) {
         let change = self.own_report();
         let digest = Digest::of(&change);
         let message = Message::ViewChange(change.clone());
         for id in self.others() {
-            // Who vouches for it has it.
+            // Skip replicas that have already acknowledged it.
             let has_it = |(view, seen): &(View, BTreeMap<NodeId, Digest>)| {
                 *view == self.view && seen.get(&self.id) == Some(&digest)
             };
@@ -211,7 +212,7 @@ impl Pbft {
         }
     }
 
-    /// Vouches for the reports that came for this view.
+    /// Acknowledges the view-change messages received for this view.
     pub(crate) fn vouch(&mut self) {
         let (view, seen) = (self.view, self.changing.seen(self.view));
         self.tell_others(&Message::Vouch {
@@ -230,7 +231,7 @@ impl Pbft {
         let is_new = known.is_none_or(|(known, _)| *known != digest);
         self.changing.reports.insert(from, (digest, change));
         if view > self.view && from == self.size.primary(self.view) {
-            // The primary gives up itself.
+            // The primary has resigned.
             self.change_view(self.view.next());
         }
         self.follow_others();
@@ -240,7 +241,7 @@ impl Pbft {
         }
     }
 
-    /// Joins those who have left for a later view, if one of them must be honest.
+    /// Joins a view change once f + 1 replicas, at least one of them correct, have moved to later views.
     fn follow_others(&mut self) {
         let reports = self.changing.reports.values();
         let mut wanted: Vec<_> = reports.map(|(_, change)| change.view).collect();
@@ -260,7 +261,8 @@ impl Pbft {
         }
     }
 
-    /// The node is not in this view. If it was, its power has failed since, and it lacks the reports that it has vouched for.
+    /// Discards the acknowledgments of a replica that is in an earlier view. If it sent any for this view, it has since
+    /// crashed and lost the messages that it acknowledged.
     pub(crate) fn forget_vouches_of(&mut self, node: NodeId) {
         self.changing.vouched.remove(&node);
     }
@@ -278,7 +280,7 @@ impl Pbft {
         }
     }
 
-    /// Begins a view as its primary, or as another says, if there is proof enough.
+    /// Starts a view, as its primary or from a received new-view message, if there is a valid certificate.
     pub(crate) fn begin_if_proven(&mut self) {
         let begins = self.leads_by_turn() && !self.changing.resigns;
         if !self.active && self.changing.has_reported && begins {
@@ -315,11 +317,11 @@ impl Pbft {
         }
     }
 
-    /// What a view begins with, if it is proven: its primary says so by reports that others vouch for, or f + 1 nodes are in it
-    /// already.
+    /// Verifies a new-view message and returns its decision. It is valid if it comes from the view's primary and its
+    /// view-change messages are authentic, or if f + 1 replicas have already accepted it.
     fn check(&self, from: NodeId, offer: &Offer) -> Option<Decision> {
         let NewView { view, changes } = &offer.new_view;
-        // Who has led a view before it started again leads it no more.
+        // A primary does not resume its view after a restart.
         let waits_for_it = *view == self.view && !self.active && !self.changing.resigns;
         let is_later = *view > self.view || waits_for_it;
         let senders: BTreeSet<_> = changes.iter().map(|(sender, _)| *sender).collect();
@@ -338,7 +340,7 @@ impl Pbft {
         is_proven.then(|| decide(changes, &self.size, self.window()))?
     }
 
-    /// A view begins: what it begins with counts as pre-prepared by its primary.
+    /// Starts a view. The decided values count as pre-prepared by its primary.
     fn begin(&mut self, digest: Digest, new_view: NewView, decision: Decision) {
         let Decision {
             checkpoint: (stable, state),
@@ -354,7 +356,7 @@ impl Pbft {
                 self.on_checkpoint(*sender, stable, state);
             }
         }
-        // Where this node lacks the state, it fetches it, and takes part meanwhile.
+        // A replica that lacks the checkpoint participates while it fetches it.
         self.log.prune(stable);
         self.changing.new_view = Some((digest, new_view));
         let (view, me, primary) = (self.view, self.id, self.size.primary(self.view));

@@ -1,4 +1,4 @@
-//! How the protocol is staged. A view is written `v2`, and a value with its sequence number `3 x=1`.
+//! The test adapter for PBFT. Traces show a view as `v2`, and a value with its sequence number as `3 x=1`.
 
 use splitbrain_consensus::{NodeId, Status};
 use splitbrain_pbft::message::{Message, Op, Request, Value};
@@ -12,10 +12,10 @@ pub(crate) type Cluster = Stage<PbftAct>;
 
 pub(crate) struct PbftAct;
 
-/// What only its scripts can say.
+/// Script commands specific to PBFT.
 #[derive(goldenscript::Command)]
 pub(crate) enum Order {
-    /// The primary lies to one node: what is on its way to it says this instead, `null` being nothing: `forge n1 n3 says="x=9"`.
+    /// Replaces the values of in-flight pre-prepares: `forge n1 n3 says="x=9"`. `null` is the null request.
     Forge {
         from: Node,
         to: Node,
@@ -43,7 +43,7 @@ impl Act for PbftAct {
     }
 }
 
-/// Changes what the pre-prepares on their way from one node to another say.
+/// Replaces the values of the pre-prepares in flight from one node to another.
 pub(crate) fn forge(cluster: &mut Cluster, from: NodeId, to: NodeId, instead: &str) {
     let post = cluster.on_their_way().iter_mut();
     for envelope in post.filter(|envelope| (envelope.from, envelope.to) == (from, to)) {
@@ -62,7 +62,7 @@ pub(crate) fn forge(cluster: &mut Cluster, from: NodeId, to: NodeId, instead: &s
     }
 }
 
-/// Four nodes, of which one may lie, with a bug or without.
+/// A cluster of four nodes (f = 1) with an optional mutant.
 pub(crate) fn four(mutant: Option<Mutant>, settings: &[(&str, &str)]) -> Cluster {
     let mut options = Options {
         mutant,

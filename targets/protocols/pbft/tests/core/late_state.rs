@@ -1,4 +1,4 @@
-//! States that come late.
+//! Delayed state transfer.
 
 use splitbrain_stage::Which;
 
@@ -21,11 +21,11 @@ fn a_state_that_is_older_than_the_nodes_own_is_not_gone_back_to() {
     cluster.write_all(n(1), &["a=1", "b=2"]);
     deliver_without_n4(&mut cluster);
     cluster.deliver(&Which::of_kind("Checkpoint"));
-    // It lacks both requests, and asks for the state that has them.
+    // n4 has missed both requests and fetches the checkpoint that includes them.
     cluster.advance_ms(200, &[n(4)]);
     cluster.write_all(n(1), &["c=3", "d=4"]);
     deliver_without_n4(&mut cluster);
-    // What was late arrives after all, and the state last.
+    // The delayed messages arrive, the checkpoint last.
     let (pieces, rest): (Vec<_>, Vec<_>) = cluster
         .on_their_way()
         .drain(..)

@@ -1,4 +1,4 @@
-//! A node whose power fails before its disk knows the view that it has gone on to.
+//! A replica that crashes before its new view is durable.
 
 use splitbrain_consensus::NodeId;
 use splitbrain_pbft::Options;
@@ -17,7 +17,7 @@ fn a_node_that_forgot_what_it_vouched_for_is_told_again() {
         let others = [n(2), n(4), n(5)].into_iter();
         others.for_each(|id: NodeId| cluster.sync(id));
     };
-    // It follows the others, and vouches for what they have said; then its power fails.
+    // The replica joins the view change, acknowledges the view-change messages, and then crashes.
     let mut since = 0;
     while since < 10 {
         cluster.run_ms(10);

@@ -1,4 +1,4 @@
-//! Planted bugs that a scenario shows, in which the clean core behaves. The others need the simulator.
+//! Scenarios that expose a mutant and pass without it. The remaining mutants need the simulator.
 
 use splitbrain_pbft::message::Message;
 use splitbrain_pbft::{Mutant, ReadMode};
@@ -6,7 +6,7 @@ use splitbrain_stage::{Answer, Which};
 
 use crate::cluster::{Cluster, forge, four, n};
 
-/// Plays the scenario with the planted bug, or with none, and tells whether the anomaly was seen.
+/// Runs a scenario, with or without a mutant, and returns whether the anomaly occurred.
 type Scenario = fn(Option<Mutant>) -> bool;
 
 const SCENARIOS: &[(Mutant, Scenario)] = &[
@@ -34,12 +34,12 @@ fn planted_bugs_show_where_the_clean_core_behaves() {
     assert!(hidden.is_empty(), "{hidden:?} do not show");
 }
 
-/// Time passes until another primary leads, and everything is delivered.
+/// Runs long enough for a view change to complete.
 fn change_view(cluster: &mut Cluster) {
     cluster.run_ms(2_000);
 }
 
-/// `n1` says one thing to `n2`, and another to `n3` and `n4`; then it votes for whatever each of them has accepted.
+/// `n1` sends one value to `n2` and another to `n3` and `n4`, then votes for whichever each one accepted.
 fn two_values_at_one_number(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     cluster.write(n(1), "x=1");
@@ -64,7 +64,8 @@ fn two_values_at_one_number(mutant: Option<Mutant>) -> bool {
     held(n(2)) && cluster.state(n(3)) == "x=1"
 }
 
-/// `n1` tells each node something else, and falls silent. If each takes that for prepared, no next view can know what to keep.
+/// `n1` sends each backup a different value and crashes. If each considers its value prepared, no later view can
+/// decide.
 fn views_that_never_begin(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     cluster.write_all(n(1), &["x=1", "y=2"]);
@@ -83,7 +84,7 @@ fn views_that_never_begin(mutant: Option<Mutant>) -> bool {
     cluster.answer(write).is_none()
 }
 
-/// Two of four nodes are alone, and repeat their votes, as after any loss.
+/// A partition isolates two of four replicas, which retransmit their votes.
 fn number_decided_by_one_echo(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     cluster.partition(&[n(3), n(4)]);
@@ -104,7 +105,7 @@ fn answered_write_lost_when_all_restart(mutant: Option<Mutant>) -> bool {
     !cluster.state(n(3)).contains("x=1")
 }
 
-/// Only `n2` answers the client of `n3`, and not the truth.
+/// Only `n2` replies to the client of `n3`, with a forged result.
 fn client_told_a_lie(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     let read = cluster.read(n(3), ReadMode::ReadOnly, "x");

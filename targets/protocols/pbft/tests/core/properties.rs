@@ -1,5 +1,5 @@
-//! Whatever a network, disks, clocks and one traitor do: no two nodes execute different requests at one number, and once the storm
-//! is over, all clients are served.
+//! Under arbitrary network, disk and clock faults and one traitor, no two replicas execute different requests at the
+//! same sequence number, and clients are served once the faults stop.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -9,14 +9,14 @@ use splitbrain_stage::{Calm, Weather, weather};
 
 use crate::cluster::{Cluster, four};
 
-/// After how many rounds a calm cluster is asked again: the storm's last messages may still depose a leader.
+/// The retry interval during recovery, in rounds. Messages still in flight may depose a primary.
 const CALM_ROUNDS_PATIENCE: u32 = 100;
 
-/// Something that happens.
+/// A step of a randomized test.
 #[derive(Clone, Copy, Debug)]
 enum Happening {
     Weather(Weather),
-    /// A message of the first node says nothing of what it was to say.
+    /// Delivers a message, or drops it if `n1` sent it.
     Silence(Index),
     Write(NodeId),
     Read(NodeId, ReadMode),
@@ -72,7 +72,7 @@ impl Storm {
         self.cluster.take_story();
     }
 
-    /// Everything works again.
+    /// Stops the faults and asserts that the cluster recovers.
     fn calms_down(mut self) {
         let calm = Calm {
             until_served: 400,

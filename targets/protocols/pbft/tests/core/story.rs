@@ -1,10 +1,10 @@
-//! What happens, in words.
+//! Formats messages and statuses for traces.
 
 use splitbrain_consensus::{Role, Status};
 use splitbrain_pbft::message::{Message, Op, Seq, Value, View, ViewChange, Vote};
 use splitbrain_stage::text;
 
-/// A message; none if it only tells where its sender stands.
+/// Formats a message. Returns `None` for status messages.
 pub(crate) fn message(message: &Message) -> Option<String> {
     Some(match message {
         Message::Standing(_) => return None,
@@ -64,7 +64,7 @@ fn row(first: Seq, values: &[Value]) -> String {
     told.join(", ")
 }
 
-/// The numbers that votes are for, with what tells their values apart.
+/// Formats votes as sequence numbers with digest prefixes.
 fn numbers(votes: &[Vote]) -> String {
     let told: Vec<_> = votes
         .iter()
@@ -86,7 +86,7 @@ fn report(change: &ViewChange) -> String {
     )
 }
 
-/// What a node is: `primary of v1`.
+/// Formats a node's role: `primary of v1`.
 pub(crate) fn stance(status: &Status) -> String {
     let view = view(View(status.term));
     match (status.role, status.leader) {
