@@ -1,10 +1,10 @@
-//! Applying what is committed, out of order where nothing speaks against it, and snapshots of it.
+//! Out-of-order application of committed entries, and snapshots.
 //!
-//! An entry may overtake another that is missing, or not committed, if the two do not conflict. What a missing one concerns
-//! is known from the look-behind buffer of a later one. Nothing overtakes entries of the merged log with which a term began.
+//! An entry may be applied ahead of a missing or uncommitted one if the two do not conflict. The look-behind buffers of
+//! later entries supply the keys of a missing entry. No entry is applied ahead of an entry of the term's merged log.
 //!
-//! A snapshot stands for all up to its index, and nothing more. So when one is due, nothing is applied beyond what already is
-//! until all before it has come: a checkpoint, in the words of PolarFS.
+//! A snapshot (a checkpoint, in PolarFS) must cover exactly the entries up to its index. So when one is due, no entry
+//! beyond the highest applied one is applied until the holes below it are filled.
 
 use std::collections::BTreeSet;
 
@@ -13,23 +13,23 @@ use splitbrain_consensus::{Effect, Version};
 use crate::message::{Index, Needed, Payload};
 use crate::{Footprint, Mutant, ParallelRaft};
 
-/// How far the state machine has come.
+/// The progress of the state machine.
 #[derive(Debug, Default)]
 pub(crate) struct Applier {
     /// All entries up to here are applied.
     pub(crate) applied: Index,
-    /// The later ones that are.
+    /// The entries after `applied` that were applied out of order.
     pub(crate) beyond: BTreeSet<Index>,
-    /// Reads of local state wait until all up to here is applied: the last entry that this life found on the disk. So the
-    /// node cannot have been further in an earlier life, and a client never sees it go back.
+    /// Local reads are refused until all entries up to here are applied. This is the last entry recovered from disk, so
+    /// no earlier incarnation applied more, and reads stay monotonic.
     pub(crate) floor: Index,
-    /// Nothing is applied after this entry until a snapshot is taken there.
+    /// The index of the pending snapshot. No later entry is applied until it is taken.
     checkpoint: Option<Index>,
     pub(crate) snapshot_requested: bool,
 }
 
 impl Applier {
-    /// Whether what is needed to read a key is applied.
+    /// Whether the entries that a read depends on are applied.
     pub(crate) fn has_needed(&self, needed: Needed) -> bool {
         match needed {
             Needed::Entry(index) => index <= self.applied || self.beyond.contains(&index),
@@ -49,12 +49,12 @@ impl Applier {
     }
 }
 
-/// The entries that wait, with what they concern: whatever conflicts waits behind them.
+/// The entries that cannot be applied yet, with their footprints. They block later entries that conflict with them.
 #[derive(Debug, Default)]
 struct Waiting<'a>(Vec<(Index, &'a Footprint)>);
 
 impl Waiting<'_> {
-    /// Whether the entry may overtake all that wait, where a look-behind buffer covers so many entries before it.
+    /// Whether the entry conflicts with no blocked entry among the `covered` entries before it.
     fn may_be_overtaken_by(&self, index: Index, footprint: &Footprint, covered: u64) -> bool {
         let is_covered = |behind: &Index| index.0 - behind.0 <= covered;
         self.0
@@ -64,7 +64,7 @@ impl Waiting<'_> {
 }
 
 impl ParallelRaft {
-    /// Applies all that may be, and serves the reads that waited for it.
+    /// Applies every eligible entry, and serves the reads that were waiting for them.
     pub(crate) fn apply_committed(&mut self) {
         loop {
             let ready = self.ready_to_apply();
@@ -80,7 +80,7 @@ impl ParallelRaft {
         self.serve_applied_reads();
     }
 
-    /// The entries that may be applied now, each after those before it.
+    /// The entries that can be applied now, in index order.
     fn ready_to_apply(&self) -> Vec<Index> {
         let (mut ready, mut waiting) = (Vec::new(), Waiting::default());
         let span = self.options.look_behind_entries;
@@ -94,7 +94,7 @@ impl ParallelRaft {
             if self.applier.beyond.contains(&index) {
                 continue;
             }
-            // What is further behind than a buffer reaches may concern anything.
+            // An entry beyond the reach of the look-behind buffer may conflict with anything.
             if waiting
                 .0
                 .first()
@@ -141,7 +141,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Asks for a snapshot once enough has been applied since the last, or prepares for one. Returns whether it asked.
+    /// Requests a snapshot if one is due, or first waits for the holes to be filled. Returns whether it requested one.
     fn snapshot_if_due(&mut self) -> bool {
         let applied = self.applier.applied;
         self.applier

@@ -1,4 +1,4 @@
-//! Bringing a node what it lacks: committed entries from another's log, or where that is gone, a snapshot.
+//! Catch-up: fetches missing committed entries from another node, or a snapshot if they were compacted.
 
 use splitbrain_consensus::{Effect, NodeId, Time, Version};
 
@@ -6,22 +6,22 @@ use crate::ParallelRaft;
 use crate::message::{Entry, Index, Message, Payload, Record, Snapshot};
 use crate::node::{MESSAGE_BYTES_MAX, RoleState};
 
-/// Who gets no answer to [`Message::Learn`] asks again after so many heartbeats.
+/// The number of heartbeat intervals after which an unanswered [`Message::Learn`] is retried.
 const ASK_AGAIN_AFTER_HEARTBEATS: u64 = 2;
 
-/// What a node is being brought.
+/// The state of catch-up.
 #[derive(Debug, Default)]
 pub(crate) struct CatchUpState {
-    /// When another node was asked, if it has not answered yet.
+    /// When the outstanding request was sent, if there is one.
     asked_at: Option<Time>,
-    /// The first entry that was missing when others had it committed, and since when it was.
+    /// The first committed entry that is missing here, and when that was noticed.
     missing: (Index, Time),
     pub(crate) incoming: Option<IncomingSnapshot>,
-    /// The position of the records that hold the snapshot from which the state stems.
+    /// The log position that makes the installed snapshot durable.
     pub(crate) restored_position: u64,
 }
 
-/// A snapshot of which only the first pieces have arrived.
+/// A partially received snapshot.
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshot {
     index: Index,
@@ -29,14 +29,14 @@ pub(crate) struct IncomingSnapshot {
 }
 
 impl IncomingSnapshot {
-    /// Which it is, and how many bytes of it are here.
+    /// Its index and the number of bytes received.
     fn part(&self) -> (Index, u64) {
         (self.index, self.data.len() as u64)
     }
 }
 
 impl ParallelRaft {
-    /// Asks the leader for a committed entry that should have come by now, and for all behind it.
+    /// Starts catch-up once a committed entry has been missing for longer than the timeout.
     pub(crate) fn ask_if_late(&mut self, leader: NodeId) {
         let first = self.log.whole().next();
         if first > self.followed.whole {
@@ -51,7 +51,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Asks the leader for what is committed and missing here, unless it was just asked.
+    /// Requests missing committed entries from the leader, unless a recent request is outstanding.
     pub(crate) fn ask_if_behind(&mut self, leader: NodeId) {
         if self.log.whole() >= self.followed.whole {
             return;
@@ -67,7 +67,7 @@ impl ParallelRaft {
         self.out.send(leader, Message::Learn { first, part });
     }
 
-    /// Another node lacks what is committed from `first` on.
+    /// Handles a request for the committed entries from `first` on.
     pub(crate) fn on_learn(&mut self, from: NodeId, first: Index, part: Option<(Index, u64)>) {
         if first <= self.log.base() {
             self.send_snapshot_piece(from, part);
@@ -97,25 +97,25 @@ impl ParallelRaft {
             }
         }
         self.apply_committed();
-        // A copy that the network has made brings nothing new, and is no reason to ask.
+        // A duplicate response makes no progress and must not trigger another request.
         if self.log.whole() > before {
             self.catch_up.asked_at = None;
             self.ask_if_behind(from);
         }
     }
 
-    /// The host took the snapshot that it was asked for.
+    /// Stores the snapshot that the host has taken, and compacts the log.
     pub(crate) fn store_snapshot(&mut self, index: Index, data: Vec<u8>) {
         self.applier.snapshot_requested = false;
         if index <= self.log.snapshot_index() {
-            return; // Another node's was newer.
+            return; // A newer snapshot was installed in the meantime.
         }
         let keep = self.options.snapshot_trailing_entries;
         self.log.compact(Snapshot { index, data }, keep);
         self.rewrite_records();
     }
 
-    /// Makes the vote, the snapshot and what is held after it the whole of what is persisted.
+    /// Replaces the durable log with the vote, the snapshot and the entries after it.
     fn rewrite_records(&mut self) -> u64 {
         let vote = Record::Vote {
             term: self.term,
@@ -133,7 +133,7 @@ impl ParallelRaft {
         self.out.replace_records(records)
     }
 
-    /// Sends the next piece to a node that has some of a snapshot: of the same, or the first of this node's own.
+    /// Sends the next chunk of the snapshot, or the first if the requester has part of a different one.
     fn send_snapshot_piece(&mut self, to: NodeId, part: Option<(Index, u64)>) {
         let Some(snapshot) = self.log.snapshot() else {
             return;
@@ -153,7 +153,7 @@ impl ParallelRaft {
         self.out.send(to, piece);
     }
 
-    /// Takes a piece of another node's snapshot, and begins with it once it is whole.
+    /// Appends a chunk, and installs the snapshot once it is complete.
     pub(crate) fn on_snapshot_piece(
         &mut self,
         from: NodeId,
@@ -162,7 +162,7 @@ impl ParallelRaft {
         bytes: &[u8],
         done: bool,
     ) {
-        // A leader has all that is committed.
+        // A leader already has every committed entry.
         if index <= self.log.whole() || matches!(self.role, RoleState::Leader(_)) {
             return;
         }
@@ -171,7 +171,7 @@ impl ParallelRaft {
             let data = Vec::new();
             *incoming = Some(IncomingSnapshot { index, data });
         }
-        // A piece that was repeated or overtaken is dropped; who lacks one asks again.
+        // Drop duplicate and out-of-order chunks. A missing chunk is requested again.
         let is_next = |incoming: &mut IncomingSnapshot| incoming.part() == (index, offset);
         let Some(mut incoming) = incoming.take_if(is_next) else {
             return;
@@ -189,8 +189,8 @@ impl ParallelRaft {
         self.ask_if_behind(from);
     }
 
-    /// Begins with a snapshot, of this node's own or of another. What is held after it stays, and what was applied of that is
-    /// applied again: the snapshot does not have it.
+    /// Installs a local or received snapshot. Later entries are kept, and those that were already applied are applied
+    /// again, because the snapshot does not include them.
     pub(crate) fn begin_with(&mut self, snapshot: Snapshot) {
         let index = snapshot.index;
         self.out.effect(Effect::Restore {

@@ -1,8 +1,8 @@
-//! Elections: pre-vote and vote. A vote brings the voter's log along, which the new leader merges.
+//! Leader election, with pre-vote. Each vote carries the voter's log, which the new leader merges.
 //!
-//! Any member can lead, however its log ends: what it lacks the voters tell it. But they can only tell what they still hold.
-//! So a member votes only for one who knows at least all that its snapshot stands for; PolarFS elects the node with the
-//! newest checkpoint.
+//! Unlike in Raft, a candidate's log need not be up to date, because the voters supply what it lacks. They cannot
+//! supply compacted entries, so a member votes only for a candidate whose committed prefix covers those. PolarFS
+//! similarly elects the node with the newest checkpoint.
 
 use std::collections::BTreeMap;
 
@@ -15,14 +15,14 @@ use crate::node::RoleState;
 /// The votes of a candidate.
 #[derive(Debug, Default)]
 pub(crate) struct Candidacy {
-    /// Whether these are pre-votes, which bind nobody.
+    /// Whether these are pre-votes, which are not binding.
     pub(crate) pre: bool,
-    /// By voter: its log. With a pre-vote comes none.
+    /// The log of each voter. It is empty for a pre-vote.
     granted: BTreeMap<NodeId, Report>,
 }
 
 impl ParallelRaft {
-    /// No word from a leader for too long: asks whether a campaign could succeed (Ongaro's thesis, §9.6).
+    /// Starts a pre-vote when the election timeout expires (Ongaro's thesis, §9.6).
     pub(crate) fn election_timeout_passed(&mut self) {
         self.become_follower(None);
         if !self.members.contains(&self.id) {
@@ -55,8 +55,8 @@ impl ParallelRaft {
         }
     }
 
-    /// Starts a new term and asks for votes in it. The requests leave once the candidate's own vote is on disk: else it could
-    /// vote for another in the same term after a restart.
+    /// Starts a new term and requests votes. The requests are sent only once the candidate's own vote is durable, or it
+    /// could vote again in the same term after a restart.
     fn campaign(&mut self) {
         self.term = Term(self.term.0 + 1);
         self.voted_for = Some(self.id);
@@ -70,7 +70,7 @@ impl ParallelRaft {
         self.vote(self.id, whole);
     }
 
-    /// Handles a request in this node's own term.
+    /// Handles a vote request for the current term.
     pub(crate) fn on_request_vote(&mut self, from: NodeId, whole: Index) {
         let is_free = self.voted_for.is_none_or(|candidate| candidate == from);
         if !is_free || whole < self.log.base() {
@@ -84,7 +84,7 @@ impl ParallelRaft {
         self.vote(from, whole);
     }
 
-    /// Tells the vote, and what this node holds after `whole`, once both are on disk.
+    /// Sends the vote with this node's entries after `whole`, once both are durable.
     fn vote(&mut self, candidate: NodeId, whole: Index) {
         let entries = self.log.entries_from(whole.next());
         let report = Report {
@@ -106,7 +106,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Leads with the merged log of all who voted.
+    /// Becomes leader, merging the logs of the voters.
     fn lead(&mut self) {
         if let RoleState::Candidate(candidacy) = &mut self.role {
             let mut reports = std::mem::take(&mut candidacy.granted);
@@ -115,13 +115,15 @@ impl ParallelRaft {
         }
     }
 
-    /// A leader is heard, or this node is one: it deposes nobody then (Ongaro's thesis, §4.2.3).
+    /// Whether this node is the leader or has recently heard from one. If so, it refuses pre-votes (Ongaro's thesis,
+    /// §4.2.3).
     fn hears_a_leader(&self) -> bool {
         let recent = |at| self.now.micros_since(at) < self.options.election_timeout_us;
         matches!(self.role, RoleState::Leader(_)) || self.heard_at.is_some_and(recent)
     }
 
-    /// Its own vote counts when it is on disk, and is needed: else it could lead the same term again after a restart.
+    /// The majority must include the candidate's own durable vote, or it could lead the same term again after a
+    /// restart.
     fn has_won(&self) -> bool {
         let RoleState::Candidate(candidacy) = &self.role else {
             return false;
@@ -130,7 +132,7 @@ impl ParallelRaft {
         has_voted(self.id) && self.is_majority(has_voted)
     }
 
-    /// Follows a later term. Whoever leads or campaigns here has lost.
+    /// Moves to `term` and steps down, if `term` is later than the current one.
     pub(crate) fn adopt(&mut self, term: Term) {
         if term > self.term {
             self.term = term;
@@ -140,7 +142,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Neither leads nor campaigns any more.
+    /// Steps down to follower.
     pub(crate) fn become_follower(&mut self, leader: Option<NodeId>) {
         self.role = RoleState::Follower { leader };
         self.reset_patience();

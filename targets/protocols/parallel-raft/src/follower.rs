@@ -1,4 +1,4 @@
-//! The follower's side: it takes new entries in any order, and learns in any order what is committed.
+//! The follower: accepts entries and commit notifications in any order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,28 +8,29 @@ use crate::message::{Beginning, Committed, Entry, Index, Message, Payload, Recor
 use crate::node::RoleState;
 use crate::{Footprint, ParallelRaft};
 
-/// What a node has of its leaders.
+/// The state that a node has received from leaders.
 #[derive(Debug, Default)]
 pub(crate) struct Followed {
-    /// The latest term whose merged log is here.
+    /// The latest term whose merged log this node has.
     pub(crate) began: Beginning,
-    /// Of entries of that term which are missing here: what they concern, from the look-behind buffers of later ones.
+    /// The footprints of that term's missing entries, from the look-behind buffers of later ones.
     pub(crate) forerunners: BTreeMap<Index, Footprint>,
-    /// The leader of this term said last what is committed: all up to `whole`, and some beyond.
+    /// The term of the latest commit notification. Its leader has committed everything up to `whole`, and the entries
+    /// in `beyond`.
     told_in: Term,
     pub(crate) whole: Index,
     beyond: BTreeSet<Index>,
 }
 
 impl Followed {
-    /// Whether the leader meant this entry when it said what is committed.
+    /// Whether a commit notification covers the entry with this index and term.
     fn is_told_committed(&self, index: Index, term: Term) -> bool {
         term == self.told_in && (index <= self.whole || self.beyond.contains(&index))
     }
 }
 
 impl ParallelRaft {
-    /// Heard from the leader of this term.
+    /// Handles contact from the leader of the current term.
     pub(crate) fn follow(&mut self, leader: NodeId) {
         assert!(
             !matches!(self.role, RoleState::Leader(_)) || self.options.mutant.is_some(),
@@ -51,7 +52,7 @@ impl ParallelRaft {
         self.vouch(from, Message::Merged { term });
     }
 
-    /// Takes the merged log of a term in place of all that is held from `first` on and not known to be committed.
+    /// Installs a term's merged log. It replaces every entry from `first` on that is not known to be committed.
     pub(crate) fn take_merged(&mut self, term: Term, first: Index, entries: Vec<Payload>) {
         let last = Index(first.0 + entries.len() as u64 - 1);
         for (index, payload) in (first.0..).map(Index).zip(entries) {
@@ -64,18 +65,18 @@ impl ParallelRaft {
         self.out.record(Record::Began(began));
         self.followed.forerunners.clear();
         self.begin(began);
-        // Ghosts were never applied, in this life or an earlier one.
+        // No incarnation ever applied the dropped ghost entries, so local reads need not wait for them.
         self.applier.floor = self.applier.floor.min(self.log.last());
         self.apply_committed();
     }
 
-    /// Takes an entry, and commits it where the leader has said so before it came.
+    /// Stores an entry, and commits it if its commit notification arrived first.
     fn take(&mut self, index: Index, entry: Entry) {
         let committed = self.followed.is_told_committed(index, entry.term);
         self.accept(index, entry, committed);
     }
 
-    /// New entries are acknowledged whatever is missing before them.
+    /// Stores and acknowledges new entries, even if earlier ones are missing.
     pub(crate) fn on_append(
         &mut self,
         from: NodeId,
@@ -85,7 +86,7 @@ impl ParallelRaft {
         committed: &Committed,
     ) {
         self.follow(from);
-        // Without the merged log of this term nobody can tell ghosts from entries. The leader will repeat both.
+        // Ghost entries cannot be identified without this term's merged log. The leader will retransmit both.
         if self.followed.began.term < self.term {
             return;
         }
@@ -106,7 +107,7 @@ impl ParallelRaft {
         self.ask_if_late(from);
     }
 
-    /// The leader of this term says what is committed.
+    /// Handles a commit notification from the current leader.
     pub(crate) fn hear_committed(&mut self, committed: &Committed) {
         let (term, followed) = (self.term, &mut self.followed);
         if followed.told_in < term {
@@ -121,7 +122,7 @@ impl ParallelRaft {
         let beyond: Vec<Index> = committed.beyond.iter().filter(is_beyond).copied().collect();
         followed.beyond.extend(&beyond);
         for index in news.map(Index).chain(beyond) {
-            // Of an earlier term it may be another: this node asks then.
+            // An entry of an earlier term may differ from the committed one, so leave it to catch-up.
             if self.log.get(index).is_some_and(|held| held.entry.term == term) {
                 self.log.commit(index);
             }

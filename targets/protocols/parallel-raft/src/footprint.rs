@@ -1,32 +1,31 @@
-//! What an entry concerns, and so which entries it may overtake.
+//! The keys that an entry accesses, which determine the entries that it conflicts with.
 
 use serde::{Deserialize, Serialize};
 
-/// The keys that an entry reads or writes, each as a number. Two keys that share a number are taken for one: an entry then waits
-/// without need, which does no harm.
+/// The hashes of the keys that an entry reads or writes. A collision only causes an unnecessary wait.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Footprint {
-    /// The keys.
+    /// The key hashes.
     pub keys: Vec<u32>,
-    /// Whether it changes any of them.
+    /// Whether the entry writes any of the keys.
     pub writes: bool,
 }
 
 impl Footprint {
-    /// That of something which concerns these keys.
+    /// The footprint of an operation on `keys`.
     pub(crate) fn new(keys: Vec<u64>, writes: bool) -> Self {
         let keys = keys.into_iter().map(short).collect();
         Self { keys, writes }
     }
 
-    /// Whether the two must keep their order: they share a key, and one of them changes it.
+    /// Whether the two entries conflict: they share a key, and at least one of them writes.
     #[must_use]
     pub fn conflicts(&self, other: &Self) -> bool {
         (self.writes || other.writes) && self.keys.iter().any(|key| other.keys.contains(key))
     }
 }
 
-/// Half of the bits tell keys apart well enough, in half of the space.
+/// Folds a key to 32 bits, which halves the space and causes few collisions.
 pub(crate) fn short(key: u64) -> u32 {
     ((key ^ (key >> 32)) & u64::from(u32::MAX)) as u32
 }

@@ -1,4 +1,4 @@
-//! What the simulator's invariants see of a ParallelRaft node.
+//! The node state that the simulator's invariant checks inspect.
 
 use splitbrain_consensus::sim::invariants::digest;
 use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Version, Words};
@@ -17,7 +17,7 @@ impl Inspect for ParallelRaft {
         log_matching: "log-matching",
         leader_completeness: "leader-completeness",
         agreement: "state-machine-safety",
-        // Logs have holes, and a new leader confirms earlier entries in its own term.
+        // Logs have holes, and a new leader rewrites earlier entries with its own term.
         has_log_matching: false,
         has_primary_order: false,
     };

@@ -1,4 +1,4 @@
-//! The leader's side: it sends new entries without waiting, and commits each when a majority has it, whatever is open before it.
+//! The leader: pipelines new entries and commits each once a majority has it, even if earlier ones are uncommitted.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,43 +9,43 @@ use crate::node::{MESSAGE_BYTES_MAX, RoleState};
 use crate::reads::LeaderRead;
 use crate::{Mutant, ParallelRaft};
 
-/// What is not acknowledged after so many heartbeats is sent again to those who are silent.
+/// The number of heartbeat intervals after which unacknowledged entries are retransmitted.
 const REPEAT_AFTER_HEARTBEATS: u64 = 2;
 
-/// What only a leader keeps.
+/// The leader's volatile state.
 #[derive(Debug)]
 pub(crate) struct Leader {
-    /// The merged log with which the term began; empty where the one after it is no later.
+    /// The first index of the term's merged log, which is empty if `merged_last` is lower.
     pub(crate) merged_first: Index,
     pub(crate) merged_last: Index,
     merged_by: Vec<NodeId>,
-    /// Where the next new entry will be.
+    /// The index of the next new entry.
     next: Index,
-    /// The first entry that was not sent to the others.
+    /// The first entry not yet sent to the followers.
     unsent: Index,
     /// The new entries that are not committed.
     open: BTreeMap<Index, Open>,
-    /// Whether something was committed that the others were not told.
+    /// Whether there are commits that the followers have not been notified of.
     has_news: bool,
     peers: BTreeMap<NodeId, Peer>,
-    /// Counts the heartbeats.
+    /// The current heartbeat round.
     pub(crate) round: u64,
-    /// Whether a read waits for a new one.
+    /// Whether a read is waiting for a new round.
     pub(crate) round_wanted: bool,
     pub(crate) next_heartbeat: Time,
-    /// When it looks next at what the others lack, and whether they answer. Reads make heartbeats come sooner, and do not put that off.
+    /// When to next check for a quorum and retransmit. Extra heartbeats for reads do not postpone this.
     pub(crate) next_look: Time,
     pub(crate) reads: VecDeque<LeaderRead>,
     pub(crate) taken: TakenRequests,
 }
 
-/// What the leader knows of another member.
+/// The leader's view of another member.
 #[derive(Debug)]
 struct Peer {
     heard_at: Time,
-    /// The last heartbeat that it has answered.
+    /// The last heartbeat round that it acknowledged.
     round: u64,
-    /// It has everything up to here.
+    /// The end of its committed prefix.
     whole: Index,
 }
 
@@ -85,7 +85,7 @@ impl Leader {
         }
     }
 
-    /// A member holds so many entries from `first` on. Returns those that enough members hold, in whatever order.
+    /// Records an acknowledgment of `count` entries from `first` on. Returns the entries that now have a quorum.
     fn note_held(
         &mut self,
         by: NodeId,
@@ -108,7 +108,7 @@ impl Leader {
         committed
     }
 
-    /// The entries that were sent so long ago and that a member has not acknowledged, as rows of a first and an end.
+    /// The entries that `member` has not acknowledged within `after_us`, as half-open ranges.
     fn overdue_at(&self, member: NodeId, now: Time, after_us: u64) -> Vec<(Index, Index)> {
         let mut rows: Vec<(Index, Index)> = Vec::new();
         for (index, open) in &self.open {
@@ -125,8 +125,8 @@ impl Leader {
 }
 
 impl ParallelRaft {
-    /// Whether these members are enough to commit what they hold. The leader must be among them: what is committed is then
-    /// applied there before anybody else can show it.
+    /// Returns the test for a commit quorum. It must include the leader, so that the leader applies a committed entry
+    /// before any other node can expose it.
     fn is_enough(&self) -> impl Fn(&[NodeId]) -> bool + use<> {
         let (me, members, enough) = (self.id, self.members.clone(), self.enough_members());
         let alone = self.is(Mutant::AnswerBeforeCommit);
@@ -136,7 +136,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Whether this node leads, and the log that it has merged is committed.
+    /// Whether this node is the leader and its merged log is committed.
     pub(crate) fn has_merged(&self) -> bool {
         matches!(&self.role, RoleState::Leader(leader) if leader.merged_last <= self.log.whole())
     }
@@ -181,13 +181,13 @@ impl ParallelRaft {
         self.confirm_reads();
     }
 
-    /// Whether there is room for another entry: the look-behind buffer covers the longest hole.
+    /// Whether another entry may be appended: the look-behind buffer must cover the longest possible hole.
     pub(crate) fn has_room(&self) -> bool {
         let end = self.log.whole().0 + self.options.look_behind_entries;
         self.has_merged() && matches!(&self.role, RoleState::Leader(leader) if leader.next.0 <= end)
     }
 
-    /// Appends a new entry. It leaves with the next `ready`.
+    /// Appends a new entry, which the next `ready` sends.
     pub(crate) fn append(&mut self, payload: Payload) {
         let (term, now) = (self.term, self.now);
         if let RoleState::Leader(leader) = &mut self.role {
@@ -202,7 +202,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Sends what is new, and where nothing is, what is newly committed.
+    /// Sends new entries or, if there are none, a pending commit notification.
     pub(crate) fn tell_news(&mut self) {
         while let RoleState::Leader(leader) = &self.role
             && leader.unsent < leader.next
@@ -225,13 +225,13 @@ impl ParallelRaft {
         }
     }
 
-    /// The entries from `first` to before `end`, or as many as one message takes, with what is just before them.
+    /// Builds an `Append` with as many entries of `first..end` as fit, and their look-behind buffer.
     fn entries_in(&self, first: Index, end: Index) -> (Message, usize) {
         let most = self.options.message_entries_max;
         let entries = self.log.row(first, end, most, MESSAGE_BYTES_MAX);
         let count = entries.len();
         let reach = Index(first.0.saturating_sub(self.options.look_behind_entries));
-        // Nobody needs to know what entries of the merged log concern, which are never overtaken, nor those that all have.
+        // Omit the footprints of merged entries, which are never overtaken, and of entries that every member has.
         let since = reach
             .max(self.followed.began.last.next())
             .max(self.held_by_all().next());
@@ -245,7 +245,7 @@ impl ParallelRaft {
         (message, count)
     }
 
-    /// All members have everything up to here.
+    /// The end of the prefix that every member has.
     fn held_by_all(&self) -> Index {
         let RoleState::Leader(leader) = &self.role else {
             return Index(0);
@@ -261,7 +261,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Time passed for a leader.
+    /// Runs the leader's timers.
     pub(crate) fn leader_tick(&mut self) {
         let RoleState::Leader(leader) = &self.role else {
             return;
@@ -289,7 +289,7 @@ impl ParallelRaft {
         self.repeat_overdue();
     }
 
-    /// Makes itself heard.
+    /// Starts a heartbeat round.
     pub(crate) fn beat(&mut self) {
         let (term, committed) = (self.term, self.committed());
         let next = self.now.plus_micros(self.options.heartbeat_interval_us);
@@ -305,7 +305,7 @@ impl ParallelRaft {
             round,
             committed,
         });
-        // A leader that is a majority alone has answered itself.
+        // In a single-node cluster, the leader alone is a majority.
         self.confirm_reads();
     }
 
@@ -321,7 +321,7 @@ impl ParallelRaft {
         }
     }
 
-    /// The latest heartbeat that a majority has answered.
+    /// The latest heartbeat round that a majority has acknowledged.
     pub(crate) fn answered_round(&self) -> u64 {
         let RoleState::Leader(leader) = &self.role else {
             return 0;
@@ -333,7 +333,7 @@ impl ParallelRaft {
         self.quorum().highest_reached_by(self.enough_members(), answered)
     }
 
-    /// Sends each member again all that it should long have acknowledged.
+    /// Retransmits the merged log or overdue entries to each member that has not acknowledged them.
     fn repeat_overdue(&mut self) {
         let after_us = REPEAT_AFTER_HEARTBEATS * self.options.heartbeat_interval_us;
         for id in self.others() {

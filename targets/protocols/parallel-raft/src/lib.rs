@@ -1,35 +1,54 @@
-//! ParallelRaft: Raft that acknowledges, commits and applies out of order.
+//! ParallelRaft: a variant of Raft that acknowledges, commits and applies log entries out of order.
 //!
-//! Wei Cao and others, *PolarFS: An Ultra-low Latency and Failure Resilient Distributed File System for Shared Storage Cloud
-//! Database* (VLDB 2018), §5, cited here as PolarFS; and Xiaosong Gu and others, *Raft with Out-of-Order Executions* (2021),
-//! with their specification in TLA+, cited as Gu. What is Raft's own is cited as in `splitbrain-raft`.
+//! See Wei Cao et al., *PolarFS: An Ultra-low Latency and Failure Resilient Distributed File System for Shared Storage
+//! Cloud Database* (VLDB 2018), §5, cited as PolarFS, and Xiaosong Gu et al., *Raft with Out-of-Order Executions*
+//! (2021) with its TLA+ specification, cited as Gu. Raft is cited as in `splitbrain-raft`.
 //!
-//! Raft's log has no holes: an entry whose forerunner is late waits for it, however little the two have to do with each
-//! other. Here
-//! - a follower acknowledges each entry that it has on disk, whatever is missing before it (`follower.rs`);
-//! - the leader commits each entry that a majority has, whatever is open before it (`leader.rs`);
-//! - a node applies a committed entry although an earlier one is missing, if the two concern different keys. What a missing entry
-//!   concerns it knows from the *look-behind buffer*, which comes with later ones (`footprint.rs`, `apply.rs`).
+//! # Protocol
 //!
-//! A new leader may have holes as well. So an election has a *merge stage*: the votes bring the voters' logs along, and the
-//! leader makes one of them, which is committed as a whole before anything new is taken (`election.rs`, `merge.rs`).
+//! As in Raft, a node is a follower, a candidate or the leader of a term. A Raft log has no holes, so one delayed entry
+//! blocks all later ones, even unrelated ones. ParallelRaft allows holes:
 //!
-//! PolarFS does not say what becomes of an entry that turns up again after later leaders have passed over it. Gu found that
-//! such *ghosts* let nodes apply conflicting entries in different orders, and that nothing may overtake entries of earlier
-//! terms. Both is heeded here, by remembering where the merged log of each term ended ([`message::Beginning`]).
+//! - **Out-of-order acknowledgment.** A follower acknowledges each durable entry, even if earlier ones are missing.
+//! - **Out-of-order commit.** The leader commits each entry once a majority has it, even if earlier ones are
+//!   uncommitted.
+//! - **Out-of-order apply.** A node applies a committed entry ahead of a missing one if the two do not conflict. Each
+//!   `Append` carries a *look-behind buffer* with the keys of the preceding entries, so a node knows the keys of an
+//!   entry that it has not received.
 //!
-//! What is promised: the writes of each key are applied in one order everywhere, those of several keys in the order of
-//! the log as far as they share any. There is no order across keys: a node may show a later write and lack an earlier one.
+//! A new leader's log may have holes too, so an election ends with a *merge stage*. Votes carry the voters' logs. The
+//! leader merges them, and commits the merged log as a unit before it appends new entries.
 //!
-//! What is left out: changes of membership, the members being fixed when the cluster begins; leadership transfer; leases;
-//! PolarFS's catch-up by copying blocks, for which snapshots stand here; flow control by bytes in flight; the recovery of a
-//! damaged disk.
+//! # Safety
 //!
-//! Of `splitbrain-raft` nothing is shared: its log, its replication and its elections rest on logs without holes. The outputs
-//! of a core and the memory of forwarded requests are those of `splitbrain-consensus`, as in Paxos.
+//! All nodes apply conflicting entries in log order, so they apply the writes to each key in the same order. Writes
+//! that share no key are unordered: a node may expose a later write while it lacks an earlier one. [`ReadMode`] gives
+//! the guarantee of each kind of read.
 //!
-//! `node.rs` has the state and what all parts use, `catch_up.rs` brings nodes what they lack, `reads.rs` has the ways to
-//! read, and `mutants.rs` the planted bugs.
+//! # Differences from PolarFS
+//!
+//! PolarFS does not specify what happens to an entry that reappears after later leaders have skipped it. Gu showed that
+//! such *ghost entries* let nodes apply conflicting entries in different orders, and that no entry may be applied ahead
+//! of entries of earlier terms. This implementation addresses both by recording where each term's merged log ends
+//! ([`message::Beginning`]).
+//!
+//! Snapshots replace PolarFS's catch-up by copying blocks. Membership changes, leadership transfer, leases, flow
+//! control by bytes in flight, and recovery from disk corruption are not implemented.
+//!
+//! The crate shares no code with `splitbrain-raft`, whose log, replication and elections assume a log without holes.
+//! Like Paxos, it uses the output buffer and the deduplication of forwarded requests in `splitbrain-consensus`.
+//!
+//! # Modules
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `node`, `protocol` | Node state and recovery; input dispatch |
+//! | [`message`], `log` | Messages and log records; the log with holes |
+//! | `election`, `merge` | Leader election and the merge stage |
+//! | `leader`, `follower`, `catch_up` | Replication, commit, and catch-up of lagging nodes |
+//! | `footprint`, `apply` | Conflict detection, out-of-order apply and snapshots |
+//! | `requests`, `reads` | Client requests and read modes |
+//! | `options`, `mutants`, `inspect` | Configuration, deliberate bugs, and state for invariant checks |
 
 mod apply;
 mod catch_up;

@@ -5,28 +5,28 @@ use std::collections::BTreeMap;
 use crate::Footprint;
 use crate::message::{Entry, Index, Needed, Payload, Snapshot, Term};
 
-/// What a node holds of the log.
+/// A node's in-memory log.
 #[derive(Debug, Default)]
 pub(crate) struct Log {
-    /// The entries up to here are no longer held.
+    /// The entries up to here have been compacted.
     base: Index,
     held: BTreeMap<Index, Held>,
-    /// Stands for all entries up to its own, which is `base` or later.
+    /// The latest snapshot. Its index is at least `base`.
     snapshot: Option<Snapshot>,
-    /// All entries up to here are known to be committed.
+    /// The end of the committed prefix: all entries up to here are known to be committed.
     whole: Index,
     /// The last entry known to be committed.
     last_committed: Index,
-    /// By key, the last entry known to be committed that writes it.
+    /// The last committed write to each key.
     writers: BTreeMap<u32, Index>,
 }
 
-/// An entry, and what the node knows of it.
+/// An entry with its local metadata.
 #[derive(Debug)]
 pub(crate) struct Held {
     pub(crate) entry: Entry,
     pub(crate) footprint: Footprint,
-    /// The position of the records that bring it to the disk.
+    /// The log position that makes the entry durable.
     pub(crate) position: u64,
     /// Whether it is known to be committed.
     pub(crate) committed: bool,
@@ -37,7 +37,7 @@ impl Log {
         self.base
     }
 
-    /// The last entry that is held, or was.
+    /// The highest stored index, or `base` if there are no entries.
     pub(crate) fn last(&self) -> Index {
         self.held.last_key_value().map_or(self.base, |(index, _)| *index)
     }
@@ -54,20 +54,20 @@ impl Log {
         self.held.get(&index)
     }
 
-    /// Holds an entry, unless a snapshot stands for it.
+    /// Stores an entry, unless its index has been compacted.
     pub(crate) fn put(&mut self, index: Index, held: Held) {
         if index > self.base {
             self.held.insert(index, held);
         }
     }
 
-    /// Drops the ghosts: entries after `last` of terms before `term`.
+    /// Drops the ghost entries: those after `last` from terms before `term`.
     pub(crate) fn drop_ghosts(&mut self, last: Index, term: Term) {
         self.held
             .retain(|index, held| *index <= last || held.entry.term >= term);
     }
 
-    /// The entry is committed, if it is held.
+    /// Marks an entry as committed, if it is stored.
     pub(crate) fn commit(&mut self, index: Index) {
         let Some(held) = self.held.get_mut(&index).filter(|held| !held.committed) else {
             return;
@@ -89,27 +89,27 @@ impl Log {
         }
     }
 
-    /// The entries after the first that is not known to be committed which are.
+    /// The committed entries after the committed prefix.
     pub(crate) fn committed_beyond(&self) -> Vec<Index> {
         let after = self.held.range(self.whole.next()..);
         let committed = after.filter(|(_, held)| held.committed);
         committed.map(|(index, _)| *index).collect()
     }
 
-    /// What a node must have applied to show all that is committed of this key.
+    /// The entries that a node must apply to reflect every committed write to `key`.
     pub(crate) fn needed_for(&self, key: u32) -> Needed {
         let writer = self.writers.get(&key).filter(|index| **index > self.base);
         writer.map_or(Needed::All(self.base), |index| Needed::Entry(*index))
     }
 
-    /// All that is held from `first` on.
+    /// The stored entries from `first` on.
     pub(crate) fn entries_from(&self, first: Index) -> impl Iterator<Item = (Index, &Entry)> {
         let held = self.held.range(first..);
         held.map(|(index, held)| (*index, &held.entry))
     }
 
-    /// The entries from `first` to before `end` or the first hole: at most `most` of them and about `max_bytes`, at least one
-    /// if there is any.
+    /// The entries of `first..end`, up to the first hole. Returns at most `most` entries and about `max_bytes`, but at
+    /// least one entry if there is any.
     pub(crate) fn row(&self, first: Index, end: Index, most: usize, max_bytes: usize) -> Vec<Entry> {
         let mut bytes = 0;
         let held = (first.0..end.0).map_while(|index| self.held.get(&Index(index)));
@@ -122,7 +122,7 @@ impl Log {
         entries.take_while(fits).cloned().collect()
     }
 
-    /// What the entries from `first` to before `end` concern. None may be missing.
+    /// The footprints of the entries in `first..end`, which must have no holes.
     pub(crate) fn footprints(&self, first: Index, end: Index) -> Vec<Footprint> {
         let held = self.held.range(first..end);
         held.map(|(_, held)| held.footprint.clone()).collect()
@@ -136,7 +136,7 @@ impl Log {
         self.snapshot.as_ref().map_or(Index(0), |snapshot| snapshot.index)
     }
 
-    /// Lets `snapshot` stand for the log up to its index, of which the last `keep` entries stay.
+    /// Stores `snapshot` and discards the entries that it covers, except for the last `keep`.
     pub(crate) fn compact(&mut self, snapshot: Snapshot, keep: u64) {
         let base = Index(snapshot.index.0.saturating_sub(keep));
         if base > self.base {
@@ -146,7 +146,7 @@ impl Log {
         }
         if snapshot.index > self.whole {
             self.whole = snapshot.index;
-            // What follows may be committed already, and be whole with it.
+            // Entries after the snapshot may already be committed, and extend the prefix.
             while self
                 .held
                 .get(&self.whole.next())

@@ -1,11 +1,12 @@
-//! The merge stage: of the logs of a majority the new leader makes one.
+//! The merge stage, in which a new leader combines the logs of a majority.
 //!
-//! For each place the entry of the latest term is taken, as in phase 1 of Paxos; where nobody holds any, nothing can have
-//! been committed, and a no-op fills the hole. With one exception: *ghosts* (Gu and others, 2021). An entry that reached one
-//! node only, and was missing when a later leader merged, may turn up again when entries behind it have been applied, on the
-//! strength of a look-behind buffer that did not know it. To take it then would change the order of what some have applied
-//! already. So each node remembers where the log ended that the leader of its latest term had merged: what earlier terms left
-//! behind that place was not committed, and never will be.
+//! For each index the leader takes the entry with the highest term, as in phase 1 of Paxos. If no voter has an entry,
+//! none can have committed, and a no-op fills the hole.
+//!
+//! *Ghost entries* are the exception (Gu et al., 2021). An entry that reached only one node, and that a later leader's
+//! merge missed, may reappear after later entries were applied using look-behind buffers that omit it. Adopting it
+//! would reorder entries that some nodes have already applied. So each node records where the merged log of its latest
+//! term ended. Entries of earlier terms beyond that index were not committed and never will be.
 
 use crate::leader::Leader;
 use crate::log::HOLE;
@@ -13,7 +14,7 @@ use crate::message::{Entry, Index, Message, Payload, Report};
 use crate::node::RoleState;
 use crate::{Mutant, ParallelRaft};
 
-/// The merged log after `whole`, up to which the candidate has everything.
+/// The merged log after `whole`, the end of the candidate's committed prefix.
 pub(crate) fn merge(whole: Index, own: &Report, others: &[Report], mutant: Option<Mutant>) -> Vec<Payload> {
     let reports = || [own].into_iter().chain(others);
     let is_ghost = |index: Index, entry: &Entry| {
@@ -43,8 +44,8 @@ pub(crate) fn merge(whole: Index, own: &Report, others: &[Report], mutant: Optio
 }
 
 impl ParallelRaft {
-    /// Begins the term with the merged log. It is committed as a whole, before anything new is taken: as long as entries of
-    /// earlier terms are open, nothing overtakes them.
+    /// Starts the term with the merged log. It is committed as a unit before new entries are appended, so that none
+    /// overtakes an uncommitted entry of an earlier term.
     pub(crate) fn lead_with(&mut self, own: &Report, others: &[Report]) {
         let whole = self.log.whole();
         let entries = merge(whole, own, others, self.options.mutant);
@@ -62,7 +63,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Sends a follower the merged log, as far as no snapshot stands for it yet: what one stands for is committed.
+    /// Sends a follower the merged log, except for compacted entries, which are already committed.
     pub(crate) fn send_merged(&mut self, to: splitbrain_consensus::NodeId) {
         if let RoleState::Leader(leader) = &self.role {
             let end = leader.merged_last.next();
@@ -92,7 +93,7 @@ mod tests {
         Payload::Command { id, command }
     }
 
-    /// A log whose latest term began after `last`, with entries as index, term and name.
+    /// A log whose merged part for `term` ends at `last`, with `(index, term, name)` entries.
     fn report(term: u64, last: u64, entries: &[(u64, u64, u8)]) -> Report {
         let entry = |(index, term, name): &(u64, u64, u8)| {
             let (term, payload) = (Term(*term), payload(*name));

@@ -1,47 +1,47 @@
-//! What nodes say to each other, and what they keep.
+//! Protocol messages and durable log records.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::RequestId;
 
 use crate::Footprint;
 
-/// The number of an election, and of the leader that came of it.
+/// A term number. Each term has at most one leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Term(pub u64);
 
-/// A place in the log, from 1; 0 is before the first.
+/// A log index, starting at 1. Zero precedes the first entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Index(pub u64);
 
 impl Index {
-    /// The place after this one.
+    /// The next index.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
 
-    /// So many places further on.
+    /// Adds an offset.
     #[must_use]
     pub fn plus(self, places: usize) -> Self {
         Self(self.0 + places as u64)
     }
 }
 
-/// What an entry carries.
+/// The payload of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Payload {
-    /// Nothing: it fills a hole of which nobody knows anything.
+    /// A no-op, which fills a hole for which no voter has an entry.
     Noop,
     /// A command of the state machine.
     Command {
-        /// The request that it stems from.
+        /// The originating request.
         id: RequestId,
         /// The state machine's own encoding.
         command: Vec<u8>,
     },
-    /// A read that takes its place in the log.
+    /// A read that is ordered through the log.
     Read {
-        /// The request that it stems from.
+        /// The originating request.
         id: RequestId,
         /// The state machine's own encoding.
         query: Vec<u8>,
@@ -49,7 +49,7 @@ pub enum Payload {
 }
 
 impl Payload {
-    /// The request that it stems from; a no-op stems from none.
+    /// The originating request, or `None` for a no-op.
     #[must_use]
     pub fn id(&self) -> Option<RequestId> {
         match self {
@@ -58,7 +58,7 @@ impl Payload {
         }
     }
 
-    /// About how large it is when encoded, in bytes.
+    /// The approximate encoded size in bytes.
     pub(crate) fn approximate_bytes(&self) -> usize {
         const HEADER: usize = 16;
         match self {
@@ -71,14 +71,14 @@ impl Payload {
 /// An entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// The term whose leader has put it there, or has confirmed it when it merged the logs.
+    /// The term of the leader that appended it, or that last included it in a merged log.
     pub term: Term,
-    /// What it carries.
+    /// The payload.
     pub payload: Payload,
 }
 
-/// Where a term begins: its leader has merged the logs, and they end there. Whatever else a node holds of earlier terms
-/// behind that place is a ghost, which was never committed.
+/// The start of a term: the index at which its merged log ends. Any entry of an earlier term beyond that index is a
+/// ghost entry, which was never committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Beginning {
     /// The term.
@@ -87,8 +87,7 @@ pub struct Beginning {
     pub last: Index,
 }
 
-/// The state of the state machine after the entry at `index`, which stands for the log up to there: PolarFS calls it a
-/// checkpoint.
+/// The state after applying all entries up to `index`. PolarFS calls it a checkpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
     /// The last entry that it contains.
@@ -97,72 +96,73 @@ pub struct Snapshot {
     pub data: Vec<u8>,
 }
 
-/// What a node must have applied before it may read a key.
+/// The entries that a node must apply before it may read a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Needed {
-    /// This entry, which wrote the key last. Those of the key before it are then applied as well.
+    /// The last write to the key. Once it is applied, so are all earlier writes to the key.
     Entry(Index),
-    /// All entries up to here: the log no longer tells which of them wrote the key.
+    /// All entries up to this index, because compaction has discarded which of them wrote the key.
     All(Index),
 }
 
-/// What is committed, as a leader knows it.
+/// A commit notification: the entries that the leader has committed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Committed {
-    /// All entries up to here.
+    /// The end of the committed prefix.
     pub whole: Index,
-    /// Some after it, ascending.
+    /// The committed entries after the prefix, in ascending order.
     pub beyond: Vec<Index>,
 }
 
-/// What a voter tells the candidate of its log.
+/// A voter's log, as sent to the candidate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// The latest term whose merged log the voter has.
     pub began: Beginning,
-    /// What it holds after the place that the candidate named.
+    /// The voter's entries after the candidate's committed prefix.
     pub entries: Vec<(Index, Entry)>,
 }
 
-/// What is persisted. Replayed in order after a restart.
+/// A durable log record. Records are replayed in order after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The latest term, and whom the node has voted for in it.
+    /// The current term and the vote cast in it.
     Vote {
         /// The term.
         term: Term,
         /// The candidate, if any.
         voted_for: Option<splitbrain_consensus::NodeId>,
     },
-    /// An entry, which replaces what was held in its place.
+    /// An entry, which replaces any earlier one at its index.
     Entry {
-        /// Where.
+        /// The index.
         index: Index,
-        /// What.
+        /// The entry.
         entry: Entry,
     },
-    /// The merged log of a term is complete. It follows its entries: a crash between them leaves the earlier beginning in force.
+    /// Marks a term's merged log as complete. It follows the merged entries, so a crash in between leaves the previous
+    /// marker in effect.
     Began(Beginning),
     /// A snapshot, which replaces the log up to its index.
     Snapshot(Snapshot),
 }
 
-/// A message.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// Would you vote for me in this term? Binds nobody (Ongaro's thesis, §9.6).
+    /// Requests a pre-vote, which is not binding (Ongaro's thesis, §9.6).
     PreVote {
         /// The term after the sender's.
         term: Term,
-        /// The sender knows everything up to here to be committed, and has it.
+        /// The end of the sender's committed prefix.
         whole: Index,
     },
-    /// Yes.
+    /// Grants a pre-vote.
     PreVoteGranted {
-        /// The term of the question.
+        /// The term of the request.
         term: Term,
     },
-    /// Vote for me in this term, and tell me what you hold after `whole`.
+    /// Requests a vote and the voter's entries after `whole`.
     RequestVote {
         /// The sender's term.
         term: Term,
@@ -176,119 +176,120 @@ pub enum Message {
         /// The log.
         report: Report,
     },
-    /// The merged log, from a new leader. It is taken as a whole.
+    /// A new leader's merged log, which is installed as a unit.
     Merge {
         /// The leader's term.
         term: Term,
         /// The index of the first entry; all before it are committed.
         first: Index,
-        /// The entries. The log ends with them.
+        /// The entries, up to the end of the log.
         entries: Vec<Payload>,
     },
-    /// The merged log is on disk.
+    /// Acknowledges that the merged log is durable.
     Merged {
         /// The term.
         term: Term,
     },
-    /// New entries. They may arrive in any order, once the log of this term is merged.
+    /// New entries. A follower that has this term's merged log accepts them in any order.
     Append {
         /// The leader's term.
         term: Term,
         /// The index of the first entry.
         first: Index,
-        /// The entries, which follow each other.
+        /// Consecutive entries.
         entries: Vec<Payload>,
-        /// The look-behind buffer: what the entries just before `first` concern. Of the first entries of a term it is shorter.
+        /// The look-behind buffer: the footprints of the entries just before `first`. It is shorter at the start of a
+        /// term.
         behind: Vec<Footprint>,
-        /// What is committed.
+        /// The committed entries.
         committed: Committed,
     },
-    /// New entries are on disk, whatever may be missing before them.
+    /// Acknowledges that entries are durable, even if earlier ones are missing.
     Appended {
         /// The term.
         term: Term,
-        /// The index of the first.
+        /// The index of the first entry.
         first: Index,
-        /// How many.
+        /// The number of entries.
         count: usize,
     },
-    /// More is committed.
+    /// A commit notification.
     Commit {
         /// The leader's term.
         term: Term,
-        /// What.
+        /// The committed entries.
         committed: Committed,
     },
-    /// The same from time to time, with the question whether the receiver still follows.
+    /// A periodic commit notification, which also confirms leadership.
     Heartbeat {
         /// The leader's term.
         term: Term,
-        /// Counts the heartbeats of the term.
+        /// The heartbeat round within the term.
         round: u64,
-        /// What is committed.
+        /// The committed entries.
         committed: Committed,
     },
-    /// The answer to `Heartbeat`.
+    /// The response to `Heartbeat`.
     Alive {
         /// The term.
         term: Term,
-        /// The round of the question.
+        /// The round being acknowledged.
         round: u64,
-        /// The sender has everything up to here, and knows it to be committed.
+        /// The end of the sender's committed prefix.
         whole: Index,
     },
-    /// The answer to whoever speaks for an earlier term.
+    /// Rejects a message from an earlier term.
     Deposed {
         /// The sender's term.
         term: Term,
     },
-    /// What is committed, from here on?
+    /// A catch-up request for committed entries.
     Learn {
         /// The first entry that the sender lacks.
         first: Index,
-        /// The snapshot of which the sender has some, and how many bytes.
+        /// The index of a partially received snapshot, and the number of bytes received.
         part: Option<(Index, u64)>,
     },
-    /// The answer to `Learn`.
+    /// The response to `Learn`.
     Learned {
         /// The index of the first entry.
         first: Index,
-        /// Committed entries, which follow each other.
+        /// Consecutive committed entries.
         entries: Vec<Entry>,
     },
-    /// The answer to `Learn` where the log is gone: a piece of the snapshot that stands for it.
+    /// The response to `Learn` if the entries were compacted: a chunk of the snapshot.
     SnapshotPiece {
         /// The last entry that the snapshot contains.
         index: Index,
-        /// Where in the encoded state the piece belongs, in bytes.
+        /// The byte offset of the chunk.
         offset: u64,
-        /// The piece.
+        /// The data.
         bytes: Vec<u8>,
-        /// Whether it is the last one.
+        /// Whether this is the last chunk.
         done: bool,
     },
-    /// A client's request that a follower passes on. Valid only in this term, whose leader takes each id once: so a copy made
-    /// by the network changes nothing.
+    /// A client request forwarded by a follower. It is valid only in this term, whose leader deduplicates requests by
+    /// ID.
     Forward {
         /// The term that the sender believes the receiver to lead.
         term: Term,
         /// The request.
         payload: Payload,
     },
-    /// Which entry must be applied before this key may be read?
+    /// Asks the leader which entries must be applied before `key` may be read.
     ReadIndex {
         /// The term that the sender believes the receiver to lead.
         term: Term,
         /// The request.
         id: RequestId,
-        /// The key, as footprints have it.
+        /// The key's hash, as in a footprint.
         key: u32,
     },
-    /// The answer to `ReadIndex`.
+    /// The response to `ReadIndex`.
     ReadIndexReply {
         /// The request.
         id: RequestId,
-        /// What has been committed of the key.
+        /// The entries that the read must wait for.
         needed: Needed,
     },
 }

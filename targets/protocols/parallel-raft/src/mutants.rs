@@ -1,40 +1,40 @@
-//! The planted bugs. Each breaks one rule that ParallelRaft rests on, and is chosen at run time. A harness that misses one of
-//! them would miss the same mistake in a real system.
+//! Mutants: deliberate bugs, selected at run time, that each break one rule of ParallelRaft. A harness that misses one
+//! would miss the same bug in a real system.
 
 use splitbrain_consensus::{Planted, describe_mutants};
 
-/// A planted bug.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
-    /// A vote is forgotten by a restart.
+    /// Votes are not persisted.
     VoteForgotten,
     /// Entries are acknowledged before they are on disk.
     AckBeforeSync,
     /// Half of the members counts as a majority.
     MajorityAsHalf,
-    /// The leader commits what only it has.
+    /// The leader commits an entry without replicating it.
     AnswerBeforeCommit,
-    /// An entry is applied although a missing one before it writes the same key.
+    /// An entry is applied ahead of a missing entry that writes the same key.
     ConflictOvertaken,
     /// The look-behind buffer lacks its oldest entry.
     LookBehindTooShort,
-    /// The merged log ends where that of the new leader did.
+    /// The merged log is truncated to the length of the new leader's log.
     MergeForgetsTail,
-    /// A new leader fills its holes with no-ops without looking whether a voter has the entry.
+    /// A new leader fills its holes with no-ops, ignoring the voters' entries.
     HoleFilledBlindly,
-    /// Entries that a later leader has passed over stay in the log, and are taken up again.
+    /// Ghost entries stay in the log, and a later merge adopts them.
     GhostRevived,
-    /// A snapshot is taken while entries behind it are applied already.
+    /// A snapshot is taken while entries after its index are already applied.
     SnapshotOvertaken,
-    /// The leader answers for reads without a heartbeat.
+    /// The leader serves a read index without confirming its leadership.
     ReadIndexUnconfirmed,
     /// A node serves a read before it has applied the last write of the key.
     ReadIndexIgnored,
-    /// A restarted node answers local reads before it has applied again what it had applied.
+    /// A restarted node serves local reads before it has reapplied its log.
     LocalReadAfterRestart,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::VoteForgotten,

@@ -1,4 +1,4 @@
-//! The state of a ParallelRaft node, and what all its parts use.
+//! Node state, recovery, and shared helpers.
 
 use std::collections::BTreeSet;
 
@@ -19,10 +19,10 @@ use crate::reads::Reader;
 use crate::requests::Waiting;
 use crate::{Footprint, Mutant};
 
-/// The most entries in one message, bytes.
+/// The maximum size of the entries in one message, in bytes.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 128 * 1024;
 
-/// A ParallelRaft node without its input and output.
+/// A ParallelRaft node, as a state machine without I/O.
 #[derive(Debug)]
 pub struct ParallelRaft {
     pub(crate) id: NodeId,
@@ -35,7 +35,7 @@ pub struct ParallelRaft {
 
     pub(crate) term: Term,
     pub(crate) voted_for: Option<NodeId>,
-    /// The position of the records that bring term and vote to the disk.
+    /// The log position that makes the term and vote durable.
     pub(crate) vote_position: u64,
     pub(crate) log: Log,
     pub(crate) followed: Followed,
@@ -43,7 +43,7 @@ pub struct ParallelRaft {
     pub(crate) role: RoleState,
     /// When the leader was last heard from.
     pub(crate) heard_at: Option<Time>,
-    /// When a node that does not lead loses patience.
+    /// When the election timeout expires.
     pub(crate) patience_ends: Time,
 
     pub(crate) catch_up: CatchUpState,
@@ -52,14 +52,15 @@ pub struct ParallelRaft {
     pub(crate) out: Output<Message, Record>,
 }
 
-/// What a node is, with what only that role needs.
+/// A node's role, with its role-specific state.
 #[derive(Debug)]
 pub(crate) enum RoleState {
-    /// Follows `leader`, or waits to hear of one.
+    /// Follows `leader`, if it is known.
     Follower { leader: Option<NodeId> },
-    /// Asks for votes.
+    /// Requests votes.
     Candidate(Candidacy),
-    /// Leads its term. Until the merged log is committed it takes nothing new: PolarFS calls it a leader candidate.
+    /// Leads the term. It appends no new entries until the merged log is committed; PolarFS calls that state leader
+    /// candidate.
     Leader(Box<Leader>),
 }
 
@@ -104,7 +105,7 @@ impl ParallelRaft {
         }
     }
 
-    /// The log of all earlier terms ends there: what else is held of them is a ghost.
+    /// Records the start of a term and drops the ghost entries of earlier terms.
     pub(crate) fn begin(&mut self, beginning: Beginning) {
         self.followed.began = beginning;
         if !self.is(Mutant::GhostRevived) {
@@ -116,7 +117,7 @@ impl ParallelRaft {
         self.options.mutant == Some(mutant)
     }
 
-    /// Whether the members that `agrees` holds for decide.
+    /// Whether the members that satisfy `agrees` form a majority.
     pub(crate) fn is_majority(&self, agrees: impl Fn(NodeId) -> bool) -> bool {
         self.quorum().is_reached_by(self.enough_members(), agrees)
     }
@@ -128,7 +129,7 @@ impl ParallelRaft {
         }
     }
 
-    /// How many of so many members are enough.
+    /// The function from cluster size to quorum size.
     pub(crate) fn enough_members(&self) -> fn(usize) -> usize {
         if self.is(Mutant::MajorityAsHalf) {
             |members| (members / 2).max(1)
@@ -137,7 +138,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Whether the request is of a client of this node, in this life.
+    /// Whether the request is from a client of this incarnation of this node.
     pub(crate) fn is_mine(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }
@@ -153,13 +154,13 @@ impl ParallelRaft {
         }
     }
 
-    /// Tells the client of this node that it gets no result.
+    /// Refuses a local client's request.
     pub(crate) fn refuse(&mut self, id: RequestId, refusal: Refusal) {
         debug_assert!(self.is_mine(id), "the node of a client answers it");
         self.out.effect(Effect::Refuse { id, refusal });
     }
 
-    /// Starts the wait for a leader anew, with a random length.
+    /// Restarts the randomized election timer.
     pub(crate) fn reset_patience(&mut self) {
         let least = self.options.election_timeout_us;
         self.patience_ends = self.now.plus_micros(least + self.rng.next_u64() % least);
@@ -172,7 +173,7 @@ impl ParallelRaft {
         self.vote_position = self.out.record(Record::Vote { term, voted_for });
     }
 
-    /// Vouches for what this node holds, once that is on disk.
+    /// Sends an acknowledgment once all records written so far are durable.
     pub(crate) fn vouch(&mut self, to: NodeId, message: Message) {
         if self.is(Mutant::AckBeforeSync) {
             self.out.send_without_disk(to, message);
@@ -181,7 +182,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Holds an entry in its place, and has it persisted, unless a snapshot stands for it.
+    /// Stores and persists an entry, unless its index has been compacted.
     pub(crate) fn accept(&mut self, index: Index, entry: Entry, committed: bool) {
         if index <= self.log.base() {
             return;

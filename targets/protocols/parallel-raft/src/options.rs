@@ -1,40 +1,40 @@
-//! The settings of a ParallelRaft node.
+//! Node configuration.
 
 use splitbrain_consensus::options::{self, COUNT_MAX, OptionError, Setting};
 
 use crate::mutants::Mutant;
 
-/// Tells what an encoded command or query concerns, each key as a number.
+/// Returns the keys that an encoded command or query accesses, as integers.
 pub type Concerns = fn(&[u8]) -> Vec<u64>;
 
-/// Timeouts, limits, and the planted bug. Times are in microseconds of the node's own clock.
+/// Timeouts, limits and the mutant. Times are in microseconds on the node's own clock.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How long a node waits for its leader: a random time from this up to twice this.
+    /// The minimum election timeout. The actual one is random, up to twice this.
     pub election_timeout_us: u64,
-    /// How often a leader makes itself heard.
+    /// The interval between heartbeats.
     pub heartbeat_interval_us: u64,
-    /// A leader that has heard from no majority for so long gives up.
+    /// A leader steps down if it has not heard from a majority for this long.
     pub leader_quorum_timeout_us: u64,
-    /// How many entries the look-behind buffer covers. A hole in the log is never longer: a leader appends nothing so far
-    /// behind an entry that is not committed.
+    /// The number of entries that the look-behind buffer covers. It bounds the length of a hole, because the leader
+    /// never appends further than this beyond its committed prefix.
     pub look_behind_entries: u64,
-    /// How long a node misses a committed entry before it asks for it: it may just have been overtaken. At the latest it asks with the
-    /// next heartbeat.
+    /// How long to wait for a missing committed entry, which may only be reordered, before requesting it. The next
+    /// heartbeat triggers the request in any case.
     pub missing_entry_timeout_us: u64,
-    /// The most new entries in one message.
+    /// The maximum number of entries per message.
     pub message_entries_max: usize,
     /// Take a snapshot when this many entries have been applied since the last one.
     pub snapshot_threshold_entries: u64,
-    /// How many entries before a snapshot are kept for nodes that are a little behind.
+    /// The number of entries kept before a snapshot, for slightly lagging nodes.
     pub snapshot_trailing_entries: u64,
-    /// The size of one piece of a snapshot, bytes.
+    /// The chunk size for snapshot transfer, in bytes.
     pub snapshot_piece_bytes: usize,
-    /// What a command concerns. Unless it is said, all concern the same, and nothing is overtaken.
+    /// The keys of a command. By default all commands share one key, so entries are applied in order.
     pub command_concerns: Concerns,
-    /// What a query concerns.
+    /// The keys of a query.
     pub query_concerns: Concerns,
-    /// The planted bug, if any.
+    /// The enabled mutant, if any.
     pub mutant: Option<Mutant>,
 }
 
@@ -49,7 +49,7 @@ impl Default for Options {
             look_behind_entries: 128,
             missing_entry_timeout_us: 1_000,
             message_entries_max: 512,
-            // Often enough that a node which was cut off for a second may well meet one.
+            // Low enough that a node partitioned for a second is likely to need a snapshot.
             snapshot_threshold_entries: 2_500,
             snapshot_trailing_entries: 500,
             snapshot_piece_bytes: 64 * 1024,

@@ -1,4 +1,4 @@
-//! ParallelRaft behind the contract: inputs are dispatched here, and outputs gathered.
+//! The [`Protocol`] implementation, which dispatches inputs and collects outputs.
 
 use splitbrain_consensus::{
     CatchUp, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Time, Version,
@@ -67,7 +67,7 @@ impl Protocol for ParallelRaft {
         self.apply_committed();
     }
 
-    /// The members are fixed here: it is only taken up where it is so already.
+    /// Membership is static, so only a request for the current members succeeds.
     fn change_members(&mut self, mut members: Vec<NodeId>) -> bool {
         members.sort_unstable();
         members.dedup();
@@ -127,7 +127,7 @@ impl Protocol for ParallelRaft {
 }
 
 impl ParallelRaft {
-    /// Takes in what this node has said to itself, as far as its disk has come. Returns whether there was anything.
+    /// Delivers this node's messages to itself whose records are durable. Returns whether there were any.
     fn hear_itself(&mut self) -> bool {
         let mut heard = false;
         while let Some(message) = self.out.next_to_self() {
@@ -180,7 +180,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Messages of this node's own term.
+    /// Handles a message of the current term.
     fn dispatch_current(&mut self, from: NodeId, message: Message) {
         match message {
             Message::RequestVote { whole, .. } => self.on_request_vote(from, whole),
@@ -215,7 +215,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Confirms to a leader that this node follows no later one, once that is on disk.
+    /// Acknowledges a heartbeat once the current term is durable.
     fn answer_heartbeat(&mut self, leader: NodeId, term: Term, round: u64) {
         let whole = self.log.whole();
         let alive = Message::Alive { term, round, whole };

@@ -1,9 +1,9 @@
-//! The three ways to read.
+//! Read modes.
 //!
-//! A `read-index` read asks the leader which committed entry wrote the key last, and waits until that is applied here,
-//! whatever else is missing. The leader answers once a majority has confirmed that it still leads (Raft §8). For a single key
-//! that is linearizable, since at every node the entries of one key are applied in their order. Several keys could be seen by
-//! two nodes in states of which neither came before the other; so a read of several takes its place in the log.
+//! A `read-index` read asks the leader for the last committed write to its key, and waits until that entry is applied
+//! locally, regardless of other holes. The leader responds once a majority has confirmed its leadership (Raft §8). This
+//! is linearizable for one key, since every node applies a key's entries in order. Two nodes could expose incomparable
+//! states of several keys, so a multi-key read goes through the log.
 
 use std::collections::BTreeMap;
 
@@ -18,22 +18,22 @@ use crate::{Mutant, ParallelRaft};
 /// How a read is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ReadMode {
-    /// The read takes its place in the log. Linearizable.
+    /// The read is ordered through the log. Linearizable.
     Log,
-    /// The leader tells which write of the key must be applied first, and confirms that it still leads. Linearizable.
+    /// The leader confirms its leadership and returns the write to the key that must be applied first. Linearizable.
     ReadIndex,
-    /// Any node answers from what it has applied. Each key may be old by any amount, and one older than another.
+    /// Reads the local state. Each key may be arbitrarily stale, independently of the others.
     Local,
 }
 
 splitbrain_consensus::read_modes!(ReadMode: Log = "log", ReadIndex = "read-index", Local = "local");
 
-/// The reads that wait at the node of their client.
+/// The pending reads of local clients.
 #[derive(Debug, Default)]
 pub(crate) struct Reader {
-    /// Those that the leader was asked about, by the request's number.
+    /// Reads awaiting the leader's response, by request number.
     asked: BTreeMap<u64, WaitingRead>,
-    /// Those that wait until what they need is applied.
+    /// Reads waiting for entries to be applied.
     waiting: Vec<(Needed, WaitingRead)>,
 }
 
@@ -44,12 +44,12 @@ struct WaitingRead {
     since: Time,
 }
 
-/// A read that the leader was asked about.
+/// A read index request pending at the leader.
 #[derive(Debug)]
 pub(crate) struct LeaderRead {
     id: RequestId,
     key: u32,
-    /// The heartbeat that must be answered first: it began after the question came.
+    /// The heartbeat round that must be acknowledged first: one that starts after the request arrived.
     round: u64,
 }
 
@@ -66,8 +66,8 @@ impl ParallelRaft {
         }
     }
 
-    /// Whether clients that read only here have never seen, and will never see, a key go back: all that this node may have
-    /// applied before its last start is applied again, and a crash now would lose nothing of what it shows.
+    /// Whether local reads are monotonic per key: everything that may have been applied before the last restart has
+    /// been applied again, and a crash would not lose the state.
     fn may_show_local_state(&self) -> bool {
         let caught_up = self.applier.applied >= self.applier.floor || self.is(Mutant::LocalReadAfterRestart);
         caught_up && self.out.is_persisted(self.catch_up.restored_position)
@@ -86,7 +86,7 @@ impl ParallelRaft {
         self.on_read_index(term, id, key);
     }
 
-    /// The leader is asked which entry a read of this key must see.
+    /// At the leader, handles a read index request.
     pub(crate) fn on_read_index(&mut self, term: Term, id: RequestId, key: u32) {
         if let RoleState::Leader(leader) = &mut self.role
             && term == self.term
@@ -100,8 +100,8 @@ impl ParallelRaft {
         }
     }
 
-    /// Answers the questions that came before a heartbeat which a majority has answered. Before the merged log is committed a new
-    /// leader does not know what is.
+    /// Responds to the read index requests whose heartbeat round a majority has acknowledged. A new leader first waits
+    /// for its merged log to commit, since until then it does not know which entries are committed.
     pub(crate) fn confirm_reads(&mut self) {
         let (has_merged, mut answered) = (self.has_merged(), self.answered_round());
         if self.is(Mutant::ReadIndexUnconfirmed) {
@@ -120,13 +120,13 @@ impl ParallelRaft {
         }
     }
 
-    /// The leader tells what must be applied before the read is served.
+    /// Serves the read, or queues it until the entries that it needs are applied.
     pub(crate) fn on_read_index_reply(&mut self, id: RequestId, needed: Needed) {
         if !self.is_mine(id) {
             return;
         }
         let Some(read) = self.reader.asked.remove(&id.seq) else {
-            return; // Given up, or told twice.
+            return; // Timed out, or a duplicate response.
         };
         if self.applier.has_needed(needed) || self.is(Mutant::ReadIndexIgnored) {
             let WaitingRead { id, query, .. } = read;
@@ -136,7 +136,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Serves the reads that waited for what is now applied.
+    /// Serves the reads whose entries are now applied.
     pub(crate) fn serve_applied_reads(&mut self) {
         let (applier, waiting) = (&self.applier, &mut self.reader.waiting);
         let served = waiting.extract_if(.., |(needed, _)| applier.has_needed(*needed));
@@ -145,15 +145,15 @@ impl ParallelRaft {
         }
     }
 
-    /// There is another leader, or none: the one that was asked may never answer. A read has no effect, so it may be refused
-    /// at any time.
+    /// Refuses the reads awaiting a former leader, which may never respond. A read has no effect, so refusing it is
+    /// always safe.
     pub(crate) fn drop_asked(&mut self) {
         for read in std::mem::take(&mut self.reader.asked).into_values() {
             self.refuse(read.id, Refusal::Unavailable);
         }
     }
 
-    /// Gives up reads that have waited too long.
+    /// Refuses reads that have timed out.
     pub(crate) fn drop_overdue_reads(&mut self) {
         let (now, patience) = (self.now, 2 * self.options.election_timeout_us);
         let is_late = |read: &WaitingRead| now.micros_since(read.since) >= patience;

@@ -1,4 +1,4 @@
-//! What clients ask for, until the leader has a place for it. A follower passes it on; the leader takes each request once.
+//! Client requests that are not yet in the log. Followers forward them, and the leader deduplicates them.
 
 use std::collections::VecDeque;
 
@@ -8,15 +8,15 @@ use crate::ParallelRaft;
 use crate::message::{Message, Payload, Term};
 use crate::node::RoleState;
 
-/// How many requests may wait for a place; further ones are refused.
+/// The maximum number of queued requests. Further ones are refused.
 const WAITING_MAX: usize = 4_096;
 
-/// The requests that are in no log yet, the oldest first, with the moment of their arrival.
+/// The queued requests with their arrival times, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting(VecDeque<(Time, Payload)>);
 
 impl ParallelRaft {
-    /// A client of this node asks for something that takes a place in the log.
+    /// Submits a local client's request for appending to the log.
     pub(crate) fn submit(&mut self, payload: Payload) {
         let (Some(id), term) = (payload.id(), self.term) else {
             return;
@@ -30,8 +30,8 @@ impl ParallelRaft {
         }
     }
 
-    /// A follower passed on a request. Whatever cannot be taken is dropped without a word: "it had no effect" would be a lie
-    /// if another copy of it had been taken.
+    /// Handles a forwarded request. One that cannot be accepted is dropped silently: a refusal promises that it had no
+    /// effect, but a duplicate may have been accepted.
     pub(crate) fn on_forward(&mut self, term: Term, payload: Payload) {
         if let RoleState::Leader(leader) = &mut self.role
             && term == self.term
@@ -50,7 +50,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Appends what waits, as far as there is room.
+    /// Appends queued requests while the look-behind window has room.
     pub(crate) fn append_waiting(&mut self) {
         while self.has_room()
             && let Some((_, payload)) = self.waiting.0.pop_front()
@@ -59,14 +59,14 @@ impl ParallelRaft {
         }
     }
 
-    /// Who does not lead has nothing to append.
+    /// Drops the queued requests on stepping down.
     pub(crate) fn drop_waiting(&mut self) {
         for (_, payload) in std::mem::take(&mut self.waiting.0) {
             self.give_up(&payload);
         }
     }
 
-    /// Gives up requests whose clients have long done so.
+    /// Drops queued requests that have timed out.
     pub(crate) fn drop_overdue(&mut self) {
         let (now, patience) = (self.now, 2 * self.options.election_timeout_us);
         let is_late = |(since, _): &mut (Time, Payload)| now.micros_since(*since) >= patience;
@@ -75,7 +75,7 @@ impl ParallelRaft {
         }
     }
 
-    /// Tells the client that the request had no effect; that of another node is not told.
+    /// Refuses the request if its client is local. Remote clients get no response.
     fn give_up(&mut self, payload: &Payload) {
         if let Some(id) = payload.id().filter(|id| self.is_mine(*id)) {
             self.refuse(id, Refusal::Unavailable);

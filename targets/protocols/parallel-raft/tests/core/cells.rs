@@ -1,11 +1,11 @@
-//! A state machine of readable text whose every value knows the version of its write, and that can write several at once.
+//! A key-value state machine with a text encoding, versioned values and multi-key writes.
 
 use std::collections::BTreeMap;
 
 use splitbrain_consensus::{StateMachine, Version};
 use splitbrain_stage::text;
 
-/// Names with values. The command `x=1,y=2` sets two, the query `x` answers `x=1@7`, and a snapshot is `x=1@7 y=2@7`.
+/// The command `x=1,y=2` sets two keys, the query `x` returns `x=1@7`, and a snapshot is `x=1@7 y=2@7`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cells(BTreeMap<String, String>);
 
@@ -39,7 +39,7 @@ impl StateMachine for Cells {
     }
 }
 
-/// What a command or a query concerns: the names in it.
+/// The keys of a command or query.
 pub(crate) fn concerns(asked: &[u8]) -> Vec<u64> {
     let asked = text(asked);
     let names = asked

@@ -1,4 +1,4 @@
-//! How ParallelRaft is staged.
+//! The test adapter for ParallelRaft.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -16,12 +16,12 @@ pub(crate) type Cluster = Stage<ParallelRaftAct>;
 
 pub(crate) struct ParallelRaftAct;
 
-/// What only scripts of ParallelRaft can say.
+/// Script commands specific to ParallelRaft.
 #[derive(goldenscript::Command)]
 pub(crate) enum Order {
-    /// All lose their leader, then this node its patience, and everything is delivered.
+    /// Expires this node's election timeout and delivers all messages.
     Elect(Node),
-    /// Tells what the disks hold.
+    /// Prints the durable log of every node.
     Log,
 }
 
@@ -61,7 +61,7 @@ impl Act for ParallelRaftAct {
     }
 }
 
-/// The usual settings, with a planted bug or without.
+/// The default options, with an optional mutant.
 pub(crate) fn options(mutant: Option<Mutant>) -> Options {
     Options {
         command_concerns: concerns,
@@ -82,7 +82,8 @@ pub(crate) fn led(mutant: Option<Mutant>, settings: &[(&str, &str)]) -> Cluster 
     cluster
 }
 
-/// The others stop hearing from their leader, the node loses patience, and everything is delivered.
+/// Advances all clocks so that no node has a recent leader, expires this node's election timeout, and delivers all
+/// messages.
 pub(crate) fn elect(cluster: &mut Cluster, id: NodeId) {
     let patience_ms = cluster.options().election_timeout_us / 1_000;
     for other in cluster.ids() {
@@ -92,7 +93,7 @@ pub(crate) fn elect(cluster: &mut Cluster, id: NodeId) {
     cluster.deliver(&Which::default());
 }
 
-/// What the node has on its disk, after its snapshot.
+/// The node's durable entries after its snapshot.
 fn on_disk(cluster: &Cluster, id: NodeId) -> Vec<(Index, Entry)> {
     let mut entries = BTreeMap::new();
     for record in cluster.synced(id) {

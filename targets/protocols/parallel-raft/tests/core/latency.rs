@@ -1,4 +1,4 @@
-//! The latency of the same requests beside plain Raft, on the same network, in virtual time. To print the figures:
+//! Compares latency with Raft, for the same requests and network, in virtual time. To print the figures:
 //! `cargo test -p splitbrain-parallel-raft --test core latency -- --nocapture`.
 
 use splitbrain_consensus::sim::{
@@ -9,10 +9,10 @@ use splitbrain_service::{Command, Query, Registers, command_concerns, query_conc
 
 const NODES: u16 = 3;
 const CLIENTS: usize = 30;
-/// For so long the network has late messages.
+/// How long the network delays messages.
 const LASTS_US: u64 = 4_000_000;
 
-/// Clients that write and read a hundred keys, and take the time.
+/// Clients that write and read 100 keys and record the latencies.
 struct Timed<M> {
     mode: M,
     ops: Vec<u64>,

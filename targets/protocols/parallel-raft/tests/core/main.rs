@@ -1,6 +1,6 @@
-//! Tests of the ParallelRaft core from outside: golden scripts that read as storyboards, a scenario for every planted bug,
-//! and a cluster in a storm. All of them drive whole cores through the contract, on a [`splitbrain_stage::Stage`] whose
-//! clocks, network and disks stand still until they are told to move.
+//! Black-box tests of the core: golden scripts, a scenario for every mutant, and randomized fault injection. They drive
+//! complete cores through the `Protocol` trait, in a [`splitbrain_stage::Stage`] whose clocks, network and disks
+//! advance only on command.
 
 mod cells;
 mod cluster;

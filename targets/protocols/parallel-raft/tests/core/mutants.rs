@@ -1,5 +1,4 @@
-//! Every planted bug is one: for each there is a scenario that ends in the anomaly that it is known for, and in which the
-//! clean core behaves.
+//! For each mutant, a scenario that produces its anomaly with the mutant and not without it.
 
 use splitbrain_parallel_raft::message::{Index, Record};
 use splitbrain_parallel_raft::{MUTANTS, Mutant, ReadMode};
@@ -7,7 +6,7 @@ use splitbrain_stage::{Answer, Which, text};
 
 use crate::cluster::{Cluster, elect, led, n, options};
 
-/// Plays the scenario with the planted bug, or with none, and tells whether the anomaly was seen.
+/// Runs a scenario, with or without a mutant, and returns whether the anomaly occurred.
 type Scenario = fn(Option<Mutant>) -> bool;
 
 fn scenario(mutant: Mutant) -> Scenario {
@@ -121,7 +120,7 @@ fn the_same_behind_the_longest_hole(mutant: Option<Mutant>) -> bool {
     write_undone(led(mutant, &[("look-behind-entries", "1")]))
 }
 
-/// `x=1` is committed by `n1` and `n2`. `n1` dies before it can tell.
+/// `n1` and `n2` commit `x=1`, and `n1` crashes before it sends the commit notification.
 fn committed_write_forgotten_by_the_next_leader(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant, &[]);
     write_past_n3(&mut cluster, "x=1");
@@ -131,7 +130,7 @@ fn committed_write_forgotten_by_the_next_leader(mutant: Option<Mutant>) -> bool 
     cluster.state(n(3)).is_empty()
 }
 
-/// The same, and `n3` has a later entry.
+/// As above, but `n3` has a later entry.
 fn committed_write_replaced_by_a_noop(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant, &[]);
     write_past_n3(&mut cluster, "x=1");
@@ -142,8 +141,8 @@ fn committed_write_replaced_by_a_noop(mutant: Option<Mutant>) -> bool {
     cluster.state(n(3)) != "x=1@1 y=2@2"
 }
 
-/// Only `n1` has `x=ghost`. The next leader, `n3`, puts `y=1` in its place, which nobody else gets, and commits `x=2` behind
-/// it. Then `n3` dies, and `n1` is back.
+/// Only `n1` has `x=ghost`. The next leader, `n3`, appends `y=1` at that index without replicating it, and commits
+/// `x=2` after it. Then `n3` crashes and `n1` rejoins.
 fn ghost_applied_after_what_replaced_it(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant, &[]);
     cluster.partition(&[n(1)]);
@@ -156,7 +155,7 @@ fn ghost_applied_after_what_replaced_it(mutant: Option<Mutant>) -> bool {
     assert_eq!(cluster.result(write), "ok");
     cluster.crash(n(3), 0);
     cluster.heal();
-    // The first time `n1` learns that it was deposed.
+    // The first election only makes `n1` step down.
     elect(&mut cluster, n(2));
     elect(&mut cluster, n(2));
     assert!(cluster.leads(n(2)));

@@ -1,7 +1,7 @@
-//! A cluster in a storm: messages are lost, repeated and overtaken, clocks run as they like, and the power fails between any
-//! two steps, with any part of the unsynced records on the disk. Whatever happens, the checks of [`splitbrain_stage`] hold
-//! after every step, and no key goes back for the local readers of a node. Once the storm is over, clients are served, and
-//! all nodes hold the same, with the same versions: in whatever order they applied it.
+//! Randomized fault injection: message loss, duplication and reordering, clock drift, and crashes with torn writes. The
+//! checks of [`splitbrain_stage`] must hold after every step, and local reads must be monotonic per node and key. Once
+//! the faults stop, clients must be served and all nodes must converge on the same values and versions, whatever order
+//! they applied them in.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use splitbrain_stage::{Answer, Calm, Weather, weather};
 
 use crate::cluster::{Cluster, led};
 
-/// After how many rounds a calm cluster is asked again: the storm's last messages may still depose a leader.
+/// The retry interval during recovery, in rounds. Messages still in flight may depose a leader.
 const CALM_ROUNDS_PATIENCE: u32 = 50;
 
-/// Something that happens.
+/// A step of a randomized test.
 #[derive(Clone, Debug, Copy)]
 enum Happening {
     Weather(Weather),
@@ -36,10 +36,10 @@ fn happening() -> impl Strategy<Value = Happening> {
     ]
 }
 
-/// The cluster, and what the storm remembers.
+/// The cluster and the state of the checks.
 struct Storm {
     cluster: Cluster,
-    /// By node and key: the version that it last showed to a local reader.
+    /// The version that the last local read returned, by node and key.
     shown: BTreeMap<(NodeId, u64), u64>,
     writes: u64,
 }
@@ -96,7 +96,7 @@ impl Storm {
         }
     }
 
-    /// Everything works again.
+    /// Stops the faults and asserts that the cluster recovers.
     fn calms_down(mut self) {
         let calm = Calm {
             until_served: 200,

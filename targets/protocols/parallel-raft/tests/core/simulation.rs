@@ -67,7 +67,7 @@ fn mutants_break_an_invariant() {
         let options = Options {
             mutant: Some(mutant),
             look_behind_entries: 2,
-            // Some show only where entries are missing for long.
+            // Some mutants are detected only if holes persist for a long time.
             missing_entry_timeout_us: 1_000_000,
             ..Options::default()
         };

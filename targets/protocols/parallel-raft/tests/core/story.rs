@@ -1,4 +1,4 @@
-//! Messages in words. An entry is written with its place, and with its term where that counts: `3 x=1 (t2)`.
+//! Formats messages for traces. An entry appears with its index and, where it matters, its term: `3 x=1 (t2)`.
 
 use splitbrain_parallel_raft::message::{Committed, Entry, Index, Message, Needed, Payload};
 use splitbrain_stage::text;
@@ -9,7 +9,7 @@ fn kind(message: &Message) -> String {
     told.split(' ').next().unwrap_or_default().to_owned()
 }
 
-/// A message; none if it only tells that somebody is there.
+/// Formats a message. Returns `None` for heartbeats and their responses.
 pub(crate) fn message(message: &Message) -> Option<String> {
     let details = match message {
         Message::Heartbeat { .. } | Message::Alive { .. } => return None,
@@ -90,7 +90,7 @@ fn row(first: Index, entries: &[Payload]) -> String {
     told.collect::<Vec<_>>().join(", ")
 }
 
-/// Entries with their places and terms.
+/// Formats entries with their indexes and terms.
 pub(crate) fn list<'a>(entries: impl Iterator<Item = (Index, &'a Entry)>) -> String {
     let told =
         entries.map(|(index, entry)| format!("{} {} (t{})", index.0, payload(&entry.payload), entry.term.0));
