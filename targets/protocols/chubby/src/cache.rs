@@ -1,17 +1,17 @@
-//! The cache of a library: answers of the master, each with the files that it tells of.
+//! The client library's cache of query results, indexed by the files that they depend on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::File;
 
-/// How many answers are kept. When there are more the cache begins anew, which is always allowed.
+/// The maximum number of cached results. A full cache is flushed, which is always safe.
 const ANSWERS_MAX: usize = 65_536;
 
 #[derive(Debug, Default)]
 pub(crate) struct Cache {
-    /// By query.
+    /// The results, by query.
     answers: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// The queries whose answers tell of a file.
+    /// The cached queries that read each file.
     queries: BTreeMap<File, BTreeSet<Vec<u8>>>,
 }
 
@@ -34,7 +34,7 @@ impl Cache {
         self.answers.insert(query, answer);
     }
 
-    /// Drops all that tells of the file.
+    /// Invalidates every result that depends on `file`.
     pub(crate) fn drop_file(&mut self, file: &File) {
         for query in self.queries.remove(file).into_iter().flatten() {
             self.answers.remove(&query);

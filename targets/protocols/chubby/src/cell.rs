@@ -1,5 +1,5 @@
-//! What the replica of the cell wants done, and what becomes of the values that are chosen: the master's own entries are taken in here, and
-//! commands of clients passed on to the state machine.
+//! Processes the output of the Paxos replica. The master's own entries are applied here, and client commands are passed
+//! to the state machine.
 
 use splitbrain_consensus::{Effect, Protocol, Ready, Refusal, RequestId, Version};
 
@@ -8,7 +8,7 @@ use crate::entry::{Entry, Image};
 use crate::message::{Message, Record};
 
 impl Chubby {
-    /// Adds what the replica wants done to the outputs. Returns whether there was anything.
+    /// Collects the replica's output. Returns whether there was any.
     pub(crate) fn gather(&mut self) -> bool {
         let ready = self.cell.ready();
         if ready.is_empty() {
@@ -60,7 +60,7 @@ impl Chubby {
                 Effect::Restore { snapshot, version }
             }
             Effect::TakeSnapshot { version } => {
-                // By the time that the state machine has answered, the ledger may have gone on.
+                // The session table may change before the state machine returns its snapshot.
                 self.ledger_at_snapshot = self.ledger.clone();
                 Effect::TakeSnapshot { version }
             }
@@ -69,7 +69,7 @@ impl Chubby {
         self.out.effects.push(effect);
     }
 
-    /// A value is chosen, and all before it are applied.
+    /// Applies the next chosen value.
     fn apply(&mut self, version: Version, origin: Option<RequestId>, bytes: &[u8]) {
         let entry = Entry::decode(bytes);
         let is_valid = self.ledger.enter(&entry);
@@ -90,7 +90,7 @@ impl Chubby {
                     office.writes.applied(write);
                 }
             }
-            // A request stands in one slot at most, so this was its only chance.
+            // A request occupies at most one slot, so it can no longer take effect.
             Entry::Command { .. } => {
                 if let Some(id) = origin {
                     self.refuse(id, Refusal::Unavailable);

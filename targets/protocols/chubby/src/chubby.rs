@@ -1,4 +1,4 @@
-//! The state of a node, and the pieces that all its parts use.
+//! Node state and shared helpers.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::message::{Epoch, Message, Record};
 use crate::office::Office;
 use crate::options::Options;
 
-/// A node without its input and output: a replica of the cell, the library of its clients, and at times the master.
+/// A Chubby node, as a state machine without I/O: a replica of the cell, a client library, and possibly the master.
 #[derive(Debug)]
 pub struct Chubby {
     pub(crate) id: NodeId,
@@ -22,16 +22,16 @@ pub struct Chubby {
     pub(crate) options: Options,
     pub(crate) now: Time,
 
-    /// The replica.
+    /// The Paxos replica.
     pub(crate) cell: Paxos,
-    /// What it has agreed on beside the files, now and when the last snapshot was asked for.
+    /// The replicated session table: the current one, and a copy from the last snapshot request.
     pub(crate) ledger: Ledger,
     pub(crate) ledger_at_snapshot: Ledger,
-    /// The master lease that it has lent.
+    /// The master lease that this replica has granted.
     pub(crate) lent: Lent,
 
     pub(crate) library: Library,
-    /// While this node leads the cell.
+    /// The master's state, while this node leads the cell.
     pub(crate) office: Option<Office>,
     pub(crate) out: Ready<Message, Record>,
 }
@@ -75,12 +75,12 @@ impl Chubby {
         self.options.mutant == Some(mutant)
     }
 
-    /// Whether the request is of a client of this node, in this life.
+    /// Whether the request is from a client of this incarnation of this node.
     pub(crate) fn is_mine(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }
 
-    /// Who leads the cell as far as its replica here knows, and in which epoch.
+    /// The master and its epoch, as known to the local replica.
     pub(crate) fn master(&self) -> Option<(NodeId, Epoch)> {
         let status = self.cell.status();
         Some((status.leader?, Epoch(status.term)))
@@ -95,7 +95,7 @@ impl Chubby {
         self.out.effects.push(Effect::Refuse { id, refusal });
     }
 
-    /// Does all that is to be done by now, and hands out what comes of it.
+    /// Runs all pending work and takes the resulting output.
     pub(crate) fn take_ready(&mut self) -> Ready<Message, Record> {
         loop {
             self.see_to_office();

@@ -1,4 +1,4 @@
-//! What the replicas agree on: the commands of clients, and who has a session with the master.
+//! The replicated log entries: client commands, epochs and sessions.
 
 use std::collections::BTreeMap;
 
@@ -7,25 +7,25 @@ use splitbrain_consensus::NodeId;
 
 use crate::message::{Epoch, SessionId};
 
-/// A value of the cell's log. Of all but the first kind, those of an earlier epoch are void: when its successor began, what the earlier
-/// master knew of caches was out of date (PML §5.3).
+/// An entry of the cell's log. Once a new epoch begins, entries of earlier epochs are ignored, because their master's
+/// knowledge of client caches is out of date (PML §5.3).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Entry {
-    /// A master begins its epoch. What its node had cached is gone, and its session with it.
+    /// A master begins its epoch. This ends its own node's session, whose cache it has flushed.
     Begin { epoch: Epoch, master: NodeId },
-    /// The node has this session from here on, and no other.
+    /// Opens a session for the node, replacing any previous one.
     Open {
         epoch: Epoch,
         node: NodeId,
         session: SessionId,
     },
-    /// The session is over.
+    /// Ends a session.
     End {
         epoch: Epoch,
         node: NodeId,
         session: SessionId,
     },
-    /// A client's command: the write of that number in its epoch.
+    /// A client command. `write` numbers it within its epoch.
     Command {
         epoch: Epoch,
         write: u64,
@@ -52,7 +52,7 @@ impl Entry {
     }
 }
 
-/// What the cell has agreed on beside the files.
+/// The replicated state other than the files: the current epoch and the open sessions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ledger {
     epoch: Epoch,
@@ -60,7 +60,7 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// Takes an entry in. Returns whether it is valid.
+    /// Applies an entry. Returns whether it is valid in the current epoch.
     pub(crate) fn enter(&mut self, entry: &Entry) -> bool {
         let is_valid = match entry {
             Entry::Begin { epoch, .. } => *epoch > self.epoch,
@@ -84,7 +84,7 @@ impl Ledger {
     }
 }
 
-/// A snapshot: the ledger beside the state machine's own.
+/// A snapshot: the session table and the state machine's snapshot.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Image {
     pub(crate) ledger: Ledger,

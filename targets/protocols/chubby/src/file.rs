@@ -1,4 +1,4 @@
-//! The files: what is cached and invalidated as a whole.
+//! Files, the unit of caching and invalidation.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_service::objects::{Object, Step};
@@ -13,7 +13,7 @@ pub enum File {
     Object(Object),
 }
 
-/// The files that a command may change. One that cannot be read changes nothing.
+/// The files that a command may modify.
 pub(crate) fn written(command: &Command) -> Vec<File> {
     match command {
         Command::Write { key, .. } | Command::Cas { key, .. } => vec![File::Register(*key)],
@@ -21,7 +21,7 @@ pub(crate) fn written(command: &Command) -> Vec<File> {
     }
 }
 
-/// The files that a query reads; `None` if it is no query, so that its answer is not worth keeping.
+/// The files that a query reads, or `None` if it is malformed and its result should not be cached.
 pub(crate) fn read(query: &[u8]) -> Option<Vec<File>> {
     match Query::decode(query).ok()? {
         Query::Read { key } => Some(vec![File::Register(key)]),

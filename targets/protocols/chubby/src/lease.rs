@@ -1,5 +1,5 @@
-//! The master lease (§2.2, PML §5.2): replicas that lend it to a master help to elect nobody else while it lasts. So a master with the
-//! leases of a majority knows that there is no other, without asking.
+//! The master lease (§2.2, PML §5.2). A replica that grants it does not help to elect another master until it expires.
+//! A master with leases from a majority therefore knows locally that it is the only one.
 
 use std::collections::BTreeMap;
 
@@ -10,19 +10,19 @@ use splitbrain_paxos::message::Message as OfPaxos;
 use crate::message::{Epoch, Message};
 use crate::{Chubby, Mutant};
 
-/// A master renews its lease so many times within one.
+/// The number of renewals per lease period.
 const RENEWALS: u64 = 4;
 
-/// What a replica has lent.
+/// The lease that a replica has granted.
 #[derive(Debug)]
 pub(crate) struct Lent {
-    /// To whom. A replica that has just started does not know, and keeps to it all the same.
+    /// The holder. It is unknown after a restart, but the replica still honors the lease.
     to: Option<NodeId>,
     until: Time,
 }
 
 impl Lent {
-    /// Whatever an earlier life may have lent.
+    /// A lease that an earlier incarnation may have granted.
     pub(crate) fn unknown(now: Time, lease_us: u64) -> Self {
         Self {
             to: None,
@@ -30,8 +30,8 @@ impl Lent {
         }
     }
 
-    /// Whether a message would help to elect another master. A lost message harms no Paxos, so it is not heard. Who holds the lease may
-    /// begin another ballot: it knows that it has left the earlier one.
+    /// Whether to drop a message because it would help to elect another master. Paxos tolerates message loss. The
+    /// holder itself may start a new ballot, since it knows that it has abandoned the earlier one.
     fn forbids(&self, from: NodeId, message: &OfPaxos, now: Time) -> bool {
         let helps = match message {
             OfPaxos::Prepare { .. } => self.to != Some(from),
@@ -42,10 +42,10 @@ impl Lent {
     }
 }
 
-/// What a master has been lent.
+/// The leases that a master holds.
 #[derive(Debug)]
 pub(crate) struct MasterLease {
-    /// When each replica was asked that has lent it.
+    /// For each replica, the time at which its latest granted lease was requested.
     lent: BTreeMap<NodeId, Time>,
     renews_at: Time,
 }
@@ -64,14 +64,14 @@ impl MasterLease {
 }
 
 impl Chubby {
-    /// A message of another replica to this one.
+    /// Passes a Paxos message to the replica, unless the master lease forbids it.
     pub(crate) fn hear_replica(&mut self, from: NodeId, message: OfPaxos) {
         if !self.lent.forbids(from, &message, self.now) {
             splitbrain_consensus::Protocol::receive(&mut self.cell, from, message);
         }
     }
 
-    /// Whether this node is the master, and nobody else can be.
+    /// Whether this node is the master and holds unexpired leases from a majority.
     pub(crate) fn holds_master_lease(&self) -> bool {
         let Some(office) = &self.office else { return false };
         let lasts_us = self.options.relied_on(self.options.master_lease_us);
@@ -86,7 +86,7 @@ impl Chubby {
         members.is_reached(lends) || self.is(Mutant::MasterOutlivesLease)
     }
 
-    /// A master asks for its lease in time.
+    /// At the master, requests a lease renewal when one is due.
     pub(crate) fn renew_master_lease(&mut self) {
         let now = self.now;
         let Some(office) = self
@@ -103,7 +103,7 @@ impl Chubby {
         self.out.messages.extend(questions);
     }
 
-    /// A replica lends the lease to whom it follows.
+    /// Grants the lease if the requester is this replica's current master.
     pub(crate) fn on_ask_lease(&mut self, from: NodeId, epoch: Epoch, asked_us: u64) {
         if self.master() == Some((from, epoch)) {
             self.lent = Lent {

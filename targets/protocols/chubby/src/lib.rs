@@ -1,35 +1,59 @@
-//! Chubby: a lock service with small files, whose clients cache what they read and still never see an old value.
+//! Chubby: a lock service that stores small files and keeps its clients' caches consistent.
 //!
-//! Mike Burrows, *The Chubby lock service for loosely-coupled distributed systems* (OSDI 2006), cited here as §; Tushar
-//! Chandra, Robert Griesemer and Joshua Redstone, *Paxos Made Live* (PODC 2007), cited as PML, on the database below it; Cary
-//! Gray and David Cheriton, *Leases: an efficient fault-tolerant mechanism for distributed file cache consistency* (SOSP 1989).
+//! See Mike Burrows, *The Chubby lock service for loosely-coupled distributed systems* (OSDI 2006), to which plain
+//! section numbers refer; Tushar Chandra, Robert Griesemer and Joshua Redstone, *Paxos Made Live* (PODC 2007), cited as
+//! PML, for the underlying database; and Cary Gray and David Cheriton, *Leases: an efficient fault-tolerant mechanism
+//! for distributed file cache consistency* (SOSP 1989).
 //!
-//! A *cell* is a few replicas that agree by the bundled Paxos ([`splitbrain_paxos`]). Every node of a cluster is two things:
-//! - a *replica* of the cell. One replica is the *master*, which alone reads and changes the files for clients (§2.2);
-//! - the *library* of its own clients, and so a proxy (§3.1): it has one *session* with the master, and one cache for them all.
+//! # Roles
 //!
-//! Three promises with a time limit hold this together. Each is measured on two clocks, and the one who relies on it takes it to be
-//! shorter by as much as both clocks may drift:
-//! - the *master lease* (`lease.rs`): a replica that lends it helps to elect nobody else. So a master knows that there is no other,
-//!   and reads without asking anybody (PML §5.2);
-//! - the *session lease* (`tenant.rs`, `library.rs`): the master extends it by its answers to KeepAlives. While it lasts, the library
-//!   answers from its cache. A write waits until every library that may hold the file has dropped it, or its lease has run out (§2.7);
-//! - the *lock-delay* (`locks.rs`): a lock whose holder has failed is given to nobody for a while (§2.4).
+//! A *cell* is a small set of replicas that agree on a log through [`splitbrain_paxos`]. Every node has two roles:
 //!
-//! When a master fails (§2.9), clients wait out the *grace period* instead of failing. The next master begins an *epoch*, learns from the
-//! replicated state who has a session, and changes nothing until each of these has emptied its cache or run out of time. What an earlier
-//! master had proposed and was not chosen by then is void (PML §5.3).
+//! - It is a *replica* of the cell. One replica is the *master*, which serves reads and writes of files (§2.2).
+//! - It runs the *client library* for its own clients, like a proxy (§3.1). They share one *session* with the master
+//!   and one cache.
 //!
-//! Files are the registers and objects of [`splitbrain_service`]. Its locks are given out with a token that grows with every holder: the
-//! *sequencer*. A lock protects only what asks for it.
+//! Files are the registers and objects of [`splitbrain_service`]. Acquiring a lock returns a *sequencer*, a token that
+//! increases with each holder. Locks are advisory.
 //!
-//! What is left out:
-//! - the tree of names, handles, access control, ephemeral files, and events other than invalidations and fail-overs;
-//! - shared locks. A client's hold on a lock is a lease of its own, not a part of its node's session: the node outlives its clients;
-//! - KeepAlives that are held back for longer when the master is busy; changes of the cell; backup and mirroring.
+//! # Leases and safety
 //!
-//! The layout: `chubby.rs` has the state, `protocol.rs` the contract, `cell.rs` what the replica wants done, `entry.rs` what it agrees on;
-//! `office.rs` is the master at work, with `writes.rs` and `reads.rs`; `mutants.rs` has the planted bugs.
+//! Cached reads and reads at the master are linearizable as long as clock drift stays within its bound. The holder of a
+//! lease shortens it by the maximum drift of its own clock and the grantor's. There are three time-based mechanisms:
+//!
+//! - **Master lease.** A replica that grants it does not help to elect another master, so the master can serve reads
+//!   locally (PML §5.2).
+//! - **Session lease.** The master extends it in its responses to *KeepAlives*, and the library uses its cache only
+//!   while the lease is valid. A write waits until every session that may cache the file has acknowledged an
+//!   *invalidation* or expired (§2.7).
+//! - **Lock-delay.** A lock whose holder has failed is not granted again for a fixed period (§2.4).
+//!
+//! # Failover
+//!
+//! When the master fails (§2.9), client calls block for up to the *grace period* instead of failing. The new master
+//! begins an *epoch*, reads the sessions from the replicated state, and serves no calls until each session has flushed
+//! its cache or expired. Proposals of an earlier master that were not chosen before the new epoch are ignored (PML
+//! §5.3).
+//!
+//! # Differences from the paper
+//!
+//! A lock is held under a lease of its own rather than by a session, because the session belongs to the node, which
+//! outlives its clients. These are not implemented:
+//!
+//! - the hierarchical namespace, handles, access control, ephemeral files and shared locks;
+//! - events other than invalidation and failover;
+//! - longer KeepAlive intervals under load, changes of the cell's membership, backup and mirroring.
+//!
+//! # Modules
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `chubby`, `protocol`, [`message`] | Node state, input dispatch, messages |
+//! | `cell`, `entry` | The interface to Paxos; log entries and the session table |
+//! | `office`, `lease`, `tenant` | The master, its lease, and its state for each session |
+//! | `reads`, `writes`, `locks` | Reads, writes with invalidation, and the lock-delay |
+//! | `library`, `cache`, `file` | The client library, its cache, and the unit of invalidation |
+//! | `options`, `mutants` | Configuration and deliberate bugs |
 
 mod cache;
 mod cell;

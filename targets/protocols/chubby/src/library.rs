@@ -1,7 +1,7 @@
-//! The library of this node's clients (§2.7 to §2.9): one session with the master, and one cache for all of them.
+//! The client library (§2.7 to §2.9). All clients of a node share one session and one cache.
 //!
-//! When the session's lease runs out before the master has extended it, the session is in *jeopardy*: the cache is emptied and not used, and
-//! calls wait. If a master answers within the *grace period* they go on as if nothing had happened.
+//! If the session lease expires before the master extends it, the session is in *jeopardy*: the cache is flushed and
+//! disabled, and calls block. They resume if a master responds within the *grace period*.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,34 +11,34 @@ use crate::cache::Cache;
 use crate::message::{Call, Epoch, Event, EventNumber, Grant, Message, SessionId};
 use crate::{Chubby, Mutant, file};
 
-/// How many calls may wait for the master; further ones are refused.
+/// The maximum number of calls waiting for the master. Further ones are refused.
 const WAITING_MAX: usize = 4_096;
 
 #[derive(Debug, Default)]
 pub(crate) struct Library {
     session: Option<Session>,
     cache: Cache,
-    /// How many KeepAlives this life has sent, and the last one while it is not answered.
+    /// The number of KeepAlives sent by this incarnation.
     keep_alives: u64,
     asked: Option<Asked>,
-    /// Calls that wait until there is a master who knows the session, with the moment of their arrival.
+    /// Calls waiting for a master that knows the session, with their arrival times.
     waiting: VecDeque<(Time, RequestId, Wish)>,
-    /// Reads that a master was asked for. The next one is asked again; a write may have been carried out.
+    /// Reads sent to a master. They are retried after a failover, unlike writes, which may have taken effect.
     reads: BTreeMap<RequestId, (Time, Epoch, Wish)>,
 }
 
-/// The session as the library knows it.
+/// The library's view of its session.
 #[derive(Clone, Copy, Debug)]
 struct Session {
     id: SessionId,
     /// The epoch of the master that extended it last.
     epoch: Epoch,
     heard: EventNumber,
-    /// Until then the library relies on the lease.
+    /// The local lease timeout, a conservative estimate of the master's.
     relied_on_until: Time,
 }
 
-/// A KeepAlive on its way.
+/// An outstanding KeepAlive.
 #[derive(Clone, Copy, Debug)]
 struct Asked {
     epoch: Epoch,
@@ -46,7 +46,7 @@ struct Asked {
     at: Time,
 }
 
-/// What a client asks for.
+/// A client's call, before it is sent to the master.
 #[derive(Clone, Debug)]
 pub(crate) enum Wish {
     Write(Vec<u8>),
@@ -54,20 +54,20 @@ pub(crate) enum Wish {
 }
 
 impl Library {
-    /// There is no session any more, and nothing of the cache can be relied on.
+    /// Ends the session and flushes the cache.
     pub(crate) fn end_session(&mut self) {
         self.session = None;
         self.asked = None;
         self.cache.clear();
     }
 
-    /// The session, if a master of this epoch has extended it and the lease lasts.
+    /// The session, if the master of `epoch` has extended it and its lease has not expired.
     fn safe_session(&self, epoch: Epoch, now: Time) -> Option<SessionId> {
         let session = self.session.as_ref()?;
         (session.epoch == epoch && now < session.relied_on_until).then_some(session.id)
     }
 
-    /// Takes out the calls that have waited for too long.
+    /// Removes and returns the calls that have timed out.
     fn overdue(&mut self, now: Time, patience_us: u64) -> Vec<RequestId> {
         let is_late = |since: Time| now.micros_since(since) >= patience_us;
         let reads = self.reads.extract_if(.., |_, (since, ..)| is_late(*since));
@@ -81,7 +81,7 @@ impl Library {
         late
     }
 
-    /// Reads that were asked of an earlier master wait again.
+    /// Requeues the reads that were sent to an earlier master.
     fn recall_reads(&mut self, epoch: Option<Epoch>) {
         let lost = self
             .reads
@@ -92,7 +92,7 @@ impl Library {
 }
 
 impl Chubby {
-    /// A client of this node asks for something that only the master can do.
+    /// Queues a local client's call for the master.
     pub(crate) fn wish(&mut self, id: RequestId, wish: Wish) {
         if self.library.waiting.len() < WAITING_MAX {
             self.library.waiting.push_back((self.now, id, wish));
@@ -101,7 +101,7 @@ impl Chubby {
         }
     }
 
-    /// A client of this node reads what may be in the cache.
+    /// Serves a local client's read from the cache, or queues it on a miss.
     pub(crate) fn read_cached(&mut self, id: RequestId, query: Vec<u8>) {
         let (library, now) = (&self.library, self.now);
         let lasts = |session: &Session| now < session.relied_on_until;
@@ -120,7 +120,7 @@ impl Chubby {
         }
     }
 
-    /// What the library has to do: it sees to its session, and passes calls on.
+    /// Runs the library's pending work: maintains the session and forwards calls.
     pub(crate) fn serve_clients(&mut self) {
         let (now, grace_us) = (self.now, self.options.grace_period_us);
         for id in self.library.overdue(now, grace_us) {
@@ -139,7 +139,7 @@ impl Chubby {
         }
     }
 
-    /// Empties the cache when the lease is over, and ends the session when the grace period is.
+    /// Flushes the cache when the lease expires, and ends the session when the grace period does.
     fn notice_jeopardy(&mut self) {
         let Some(session) = self.library.session else {
             return;
@@ -152,7 +152,7 @@ impl Chubby {
         }
     }
 
-    /// Always has a KeepAlive with the master, which holds it for a while.
+    /// Keeps one KeepAlive outstanding at the master, which delays its response.
     fn keep_session_alive(&mut self, master: NodeId, epoch: Epoch) {
         let (now, patience_us) = (self.now, self.options.keep_alive_patience_us());
         let library = &mut self.library;
@@ -167,7 +167,7 @@ impl Chubby {
             number,
             at: now,
         });
-        // Events are counted anew in each epoch.
+        // Event numbers restart in each epoch.
         let heard = library.session.filter(|session| session.epoch == epoch);
         let keep_alive = Message::KeepAlive {
             epoch,
@@ -192,8 +192,8 @@ impl Chubby {
         }
     }
 
-    /// The master has extended the session. The lease began when it answered: that was not before this node had asked, and the master
-    /// had held the question.
+    /// Handles a KeepAlive response. The new lease began when the master responded, which was no earlier than the time
+    /// of the request plus `held_us`.
     pub(crate) fn on_kept(
         &mut self,
         epoch: Epoch,
@@ -229,7 +229,7 @@ impl Chubby {
         });
     }
 
-    /// The session is over. The next KeepAlive asks for another.
+    /// Handles session expiry. The next KeepAlive requests a new session.
     pub(crate) fn on_ended(&mut self, epoch: Epoch, number: u64) {
         let asked = self.library.asked.as_ref();
         if asked.is_some_and(|asked| (asked.epoch, asked.number) == (epoch, number)) {
@@ -237,7 +237,7 @@ impl Chubby {
         }
     }
 
-    /// The master has answered a read.
+    /// Handles the master's response to a read, and caches it if permitted.
     pub(crate) fn on_answer(
         &mut self,
         from: NodeId,
@@ -264,7 +264,7 @@ impl Chubby {
         });
     }
 
-    /// When the library has something to do, if nothing else happens.
+    /// The library's next timer deadline.
     pub(crate) fn library_deadline(&self) -> Option<Time> {
         let library = &self.library;
         let grace_us = self.options.grace_period_us;
@@ -285,7 +285,7 @@ impl Chubby {
 }
 
 impl Wish {
-    /// As it is told to the master, in this session.
+    /// Converts this to a call in `session`.
     fn call(self, session: Option<SessionId>) -> Call {
         match self {
             Self::Write(command) => Call::Write(command),

@@ -1,18 +1,20 @@
-//! The lock-delay (§2.4). A holder that does not give its lock back in time has failed, or only seems to: what it has asked of others may
-//! still be on its way. So the master lets nobody have the lock for a while after it has first heard of the failure.
+//! The lock-delay (§2.4). A holder that does not release its lock in time may have failed, but its requests to other
+//! servers may still be in flight. So the master does not grant the lock for a period after it first learns of the
+//! failure.
 
 use std::collections::BTreeMap;
 
 use splitbrain_consensus::Time;
 use splitbrain_service::objects::{Object, Step};
 
-/// The locks whose holders have failed: by which token they were held, and since when the master knows. A new master learns it anew,
-/// and begins the delay again.
+/// For each lock with a failed holder, the holder's token and when the master learned of the failure. This is not
+/// replicated, so a new master restarts the delay.
 #[derive(Debug, Default)]
 pub(crate) struct FailedHolders(BTreeMap<Object, (i64, Time)>);
 
 impl FailedHolders {
-    /// Where somebody would take a lock over whose delay is not past, the lock stays with its holder. Returns whether that was so.
+    /// Rewrites takeovers of locks whose delay has not elapsed, so that the holder keeps the lock. Returns whether
+    /// there were any.
     pub(crate) fn delay(&mut self, steps: &mut [Step], now: Time, delay_us: u64) -> bool {
         let mut is_delayed = false;
         for step in steps {

@@ -1,4 +1,4 @@
-//! What the nodes say to each other, and what they keep.
+//! Protocol messages and durable log records.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Incarnation, RequestId};
@@ -6,59 +6,59 @@ use splitbrain_paxos::message::Message as OfPaxos;
 
 use crate::File;
 
-/// What is persisted: all that the replica of the cell keeps, and nothing else.
+/// A durable log record. Only the Paxos replica persists state.
 pub type Record = splitbrain_paxos::message::Record;
 
-/// The reign of one master: the ballot that it leads. A later master has a greater one.
+/// A master's epoch, which is its Paxos ballot. Later masters have higher epochs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Epoch(pub u64);
 
-/// A session, by the master that opened it, which counts them.
+/// Identifies a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionId {
-    /// The epoch in which it began. It may live on in later ones.
+    /// The epoch in which it was opened. It may survive into later ones.
     pub epoch: Epoch,
-    /// Its number there, from 1.
+    /// Its number within that epoch, starting at 1.
     pub number: u64,
 }
 
-/// Counts the events of a session within an epoch, from 1.
+/// Numbers the events of a session within an epoch, starting at 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EventNumber(pub u64);
 
-/// A message.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// What the replicas say to agree.
+    /// A Paxos message.
     Cell(OfPaxos),
     /// The master asks a replica for a master lease.
     AskLease {
         /// The master's epoch.
         epoch: Epoch,
-        /// When it asks, by its own clock: its lease begins there.
+        /// The time of the request on the master's clock, from which the master measures its lease.
         asked_us: u64,
     },
-    /// The replica lends it.
+    /// The replica grants the master lease.
     LendLease {
-        /// The epoch of the question.
+        /// The epoch of the request.
         epoch: Epoch,
-        /// The moment of the question.
+        /// The time of the request.
         asked_us: u64,
     },
-    /// A library asks for a session, or for a longer lease on the one that it has (§2.8).
+    /// A library requests a session, or an extension of its session lease (§2.8).
     KeepAlive {
         /// The epoch of the master that it is for.
         epoch: Epoch,
-        /// The life of the node.
+        /// The sender's incarnation.
         incarnation: Incarnation,
-        /// Counts the KeepAlives of that life. Only the last one counts, on both sides.
+        /// Numbers the KeepAlives of that incarnation. Both sides ignore all but the latest.
         number: u64,
         /// The session, if there is one.
         session: Option<SessionId>,
-        /// All events up to here are dealt with.
+        /// Acknowledges all events up to this number.
         heard: EventNumber,
     },
-    /// The answer: the session lives on, for a lease from now.
+    /// A KeepAlive response that extends the session lease.
     Kept {
         /// The master's epoch.
         epoch: Epoch,
@@ -66,70 +66,71 @@ pub enum Message {
         number: u64,
         /// The session.
         session: SessionId,
-        /// For how long the master has held the KeepAlive, microseconds.
+        /// How long the master delayed this response, in microseconds.
         held_us: u64,
         /// The number of the last event so far.
         up_to: EventNumber,
-        /// The events that the library has not confirmed.
+        /// The events that the library has not acknowledged.
         events: Vec<Event>,
     },
-    /// The answer to a KeepAlive of a session that is over.
+    /// A KeepAlive response for an expired session.
     Ended {
         /// The master's epoch.
         epoch: Epoch,
         /// The KeepAlive that this answers.
         number: u64,
     },
-    /// A library passes on what a client asks for. Valid only in this epoch, whose master takes each id once.
+    /// A client call, forwarded by its library. It is valid only in this epoch, whose master deduplicates writes by ID.
     Call {
         /// The epoch of the master that it is for.
         epoch: Epoch,
         /// The client's request.
         id: RequestId,
-        /// What is asked for.
+        /// The call.
         call: Call,
     },
-    /// The master answers a read.
+    /// The master's response to a read.
     Answer {
         /// The master's epoch.
         epoch: Epoch,
         /// The client's request.
         id: RequestId,
-        /// What the state machine there answered.
+        /// The result from the master's state machine.
         result: Vec<u8>,
-        /// Whether the library may keep that.
+        /// Permission to cache the result, if any.
         grant: Option<Grant>,
     },
 }
 
-/// What a client asks the master for.
+/// A client call to the master.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Call {
-    /// To carry out a command of the state machine.
+    /// Executes a command of the state machine.
     Write(Vec<u8>),
-    /// To answer a query.
+    /// Executes a query.
     Read {
         /// The state machine's own encoding.
         query: Vec<u8>,
-        /// The session that would keep the answer, if one would.
+        /// The session that wants to cache the result, if any.
         keeps: Option<SessionId>,
     },
 }
 
-/// What a library must hear of before it goes on.
+/// An event that a library must process and acknowledge.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// There is another master. Invalidations may have been lost.
+    /// The master has changed, and invalidations may have been lost.
     FailOver,
-    /// The file is about to change.
+    /// An invalidation: the file is about to change.
     Invalid(File),
 }
 
-/// That an answer may be kept until its file is invalidated or the session's lease is over.
+/// Permission to cache a result until one of its files is invalidated or the session lease expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// By this session.
+    /// The session that may cache it.
     pub session: SessionId,
-    /// The last event before the answer. A library that has heard of a later one cannot tell whether that was about this file.
+    /// The last event before the read. A library that has seen a later event must not cache the result, since that
+    /// event may have invalidated it.
     pub after: EventNumber,
 }

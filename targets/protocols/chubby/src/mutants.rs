@@ -1,32 +1,32 @@
-//! The planted bugs. Each breaks one rule that the promises of Chubby rest on, and is chosen at run time. Those of its locks' sequencers are
-//! planted into the service's objects.
+//! Mutants: deliberate bugs, selected at run time, that each break one rule of Chubby. The mutants for sequencers are
+//! in the service's objects.
 
 use splitbrain_consensus::{Planted, describe_mutants};
 
-/// A planted bug.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
-    /// A write takes effect while clients may still have the old file in their caches.
+    /// A write does not wait for its invalidations to be acknowledged.
     WriteBeforeInvalidation,
-    /// A file may be cached anew while a write of it is under way.
+    /// A file may be cached while a write to it is in progress.
     CachedWhileWritten,
-    /// An answer is cached though an invalidation has overtaken it.
+    /// A read result is cached although a later invalidation arrived before it.
     OvertakenAnswerCached,
-    /// A library goes on with its cache when its session's lease is over.
+    /// A library keeps using its cache after its session lease expires.
     CacheOutlivesSession,
-    /// A library keeps its cache when it hears of another master.
+    /// A library does not flush its cache on failover.
     FailOverIgnored,
-    /// A new master does not ask who has a session.
+    /// A new master ignores the existing sessions.
     SessionsForgotten,
-    /// A master answers, and extends sessions, when its lease is over.
+    /// A master serves reads and extends sessions after its lease expires.
     MasterOutlivesLease,
-    /// Leases are relied on to their end, as if all clocks ran alike.
+    /// Leases are not shortened for clock drift.
     LeaseIgnoresDrift,
-    /// A lock is given on as soon as its holder has failed.
+    /// A lock is granted again as soon as its holder has failed.
     NoLockDelay,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::WriteBeforeInvalidation,

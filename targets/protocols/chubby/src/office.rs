@@ -1,5 +1,5 @@
-//! The master at work. Who leads the cell begins an epoch, and serves clients once all sessions of the earlier master have heard of it or
-//! have run out of time (§2.9).
+//! The master. The cell's leader begins an epoch, and serves clients once every inherited session has acknowledged the
+//! failover or expired (§2.9).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,37 +15,38 @@ use crate::tenant::Tenant;
 use crate::writes::Writes;
 use crate::{Chubby, Mutant};
 
-/// How many calls may wait for the master to be ready; further ones are lost.
+/// The maximum number of calls queued until the master is ready. Further ones are dropped.
 const INBOX_MAX: usize = 4_096;
 
-/// What a master knows. It is gone with its epoch.
+/// The master's volatile state, which lasts for one epoch.
 #[derive(Debug)]
 pub(crate) struct Office {
     pub(crate) epoch: Epoch,
-    /// Whether its epoch has begun: all that was chosen before is applied here. Until then, when that was proposed last.
+    /// Whether the epoch's `Begin` entry, and so every earlier entry, has been applied here.
     has_begun: bool,
     begin_proposed: Time,
     pub(crate) lease: MasterLease,
     pub(crate) tenants: BTreeMap<NodeId, Tenant>,
-    /// The nodes that want a session, with their last KeepAlive and its arrival; and the sessions that are proposed for them, since when.
+    /// The nodes that requested a session, with the number and arrival time of their last KeepAlive. `opening` has the
+    /// sessions proposed for them, with the times of the proposals.
     asking: BTreeMap<NodeId, (u64, Time)>,
     opening: BTreeMap<NodeId, (SessionId, Time)>,
     sessions_opened: u64,
-    /// The last KeepAlive of each node. One that is overtaken would speak of a cache that has changed since.
+    /// The latest KeepAlive from each node. Older ones are ignored, since they describe an outdated cache.
     last_keep_alive: BTreeMap<NodeId, (Incarnation, u64)>,
-    /// Those that came before the epoch had begun.
+    /// KeepAlives that arrived before the epoch began.
     early: BTreeMap<NodeId, KeepAlive>,
-    /// Calls that wait until all sessions know this master.
+    /// Calls queued until every session has acknowledged the failover.
     inbox: VecDeque<(RequestId, Call)>,
     taken: TakenRequests,
     pub(crate) questions: Vec<Question>,
-    /// Reads for other nodes that the state machine is answering, and whether the answer may be kept.
+    /// Other nodes' reads that the state machine is executing, with their permission to cache.
     pub(crate) answering: BTreeMap<RequestId, Option<Grant>>,
     pub(crate) writes: Writes,
     pub(crate) failed_holders: FailedHolders,
 }
 
-/// A KeepAlive that has come.
+/// A received KeepAlive.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct KeepAlive {
     pub(crate) number: u64,
@@ -76,20 +77,20 @@ impl Office {
         }
     }
 
-    /// Whether clients are served.
+    /// Whether the master is ready to serve clients.
     pub(crate) fn is_open(&self) -> bool {
         self.has_begun && !self.tenants.values().any(Tenant::is_unaware)
     }
 
-    /// Takes a call in, to be dealt with when the master is ready.
+    /// Queues a call until the master is ready.
     pub(crate) fn take_in(&mut self, id: RequestId, call: Call) {
         if self.inbox.len() < INBOX_MAX {
             self.inbox.push_back((id, call));
         }
     }
 
-    /// The entries that give sessions to those who ask. The replica may drop a proposal without an answer, so each is repeated after
-    /// a while; a second copy changes nothing.
+    /// Returns the entries that open the requested sessions. Paxos may drop a proposal silently, so each is retried
+    /// after `repeat_after_us`. Duplicates have no effect.
     fn openings(&mut self, now: Time, repeat_after_us: u64) -> Vec<Entry> {
         let epoch = self.epoch;
         let mut entries = Vec::new();
@@ -110,7 +111,7 @@ impl Office {
         entries
     }
 
-    /// Gives up the sessions whose time is over, and returns the entries that say so.
+    /// Removes the expired sessions and returns the entries that end them.
     fn endings(&mut self, now: Time) -> Vec<Entry> {
         let epoch = self.epoch;
         let over = self.tenants.extract_if(.., |_, tenant| tenant.lease_ends <= now);
@@ -118,7 +119,7 @@ impl Office {
         over.map(end).collect()
     }
 
-    /// The requests of which the cell knows nothing yet.
+    /// The requests that have not been proposed to the cell.
     fn untouched(&self) -> impl Iterator<Item = RequestId> {
         let waiting = self.inbox.iter().map(|(id, _)| *id);
         let reads = self.questions.iter().map(|question| question.id);
@@ -128,7 +129,7 @@ impl Office {
 }
 
 impl Chubby {
-    /// Takes office when this node leads the cell, and leaves it when it does not any more.
+    /// Becomes master when this node leads the cell, and steps down when it no longer does.
     pub(crate) fn see_to_office(&mut self) {
         let status = self.cell.status();
         let leads = (status.role == Role::Leader).then_some(Epoch(status.term));
@@ -153,9 +154,9 @@ impl Chubby {
         self.enter(&Entry::Begin { epoch, master });
     }
 
-    /// Proposes an entry of the master's own.
+    /// Proposes an entry that has no client.
     fn enter(&mut self, entry: &Entry) {
-        // No life has this number, so that no client is told of it.
+        // Incarnation 0 never exists, so no client receives a response.
         let id = RequestId {
             node: self.id,
             incarnation: Incarnation(0),
@@ -164,7 +165,7 @@ impl Chubby {
         self.cell.propose(id, entry.encode());
     }
 
-    /// This master's epoch has begun: from the ledger it learns who may have something in a cache.
+    /// Begins this master's epoch, inheriting the sessions that may have cached data from the session table.
     pub(crate) fn begin_epoch(&mut self, epoch: Epoch) {
         let lease_ends = self.now.plus_micros(self.options.session_lease_us);
         let is_forgetful = self.is(Mutant::SessionsForgotten);
@@ -181,7 +182,7 @@ impl Chubby {
         }
     }
 
-    /// A session that this master has proposed is entered.
+    /// Activates a session once the entry that opens it is applied.
     pub(crate) fn open_session(&mut self, epoch: Epoch, node: NodeId, session: SessionId) {
         let lease_ends = self.now.plus_micros(self.options.session_lease_us);
         if let Some(office) = self.office.as_mut().filter(|office| office.epoch == epoch)
@@ -193,7 +194,7 @@ impl Chubby {
         }
     }
 
-    /// What the master has to do before the cell is asked for its outputs.
+    /// Runs the master's pending work, before the replica's output is collected.
     pub(crate) fn govern(&mut self) {
         self.renew_master_lease();
         let (now, repeat_after_us) = (self.now, self.options.session_lease_us);
@@ -238,7 +239,7 @@ impl Chubby {
         }
     }
 
-    /// A library passes on a call of its client. A copy that the network has made of a write changes nothing.
+    /// Handles a forwarded call. Duplicate writes are ignored.
     pub(crate) fn on_call(&mut self, epoch: Epoch, id: RequestId, call: Call) {
         if let Some(office) = self.office.as_mut().filter(|office| office.epoch == epoch)
             && (matches!(call, Call::Read { .. }) || office.taken.take(id))
@@ -247,7 +248,7 @@ impl Chubby {
         }
     }
 
-    /// A library wants its session to live on, or to begin.
+    /// Handles a KeepAlive, which opens or extends a session.
     pub(crate) fn on_keep_alive(
         &mut self,
         from: NodeId,
@@ -291,7 +292,7 @@ impl Chubby {
         }
     }
 
-    /// Answers the KeepAlives that have waited long enough. Only a master that is sure to be the only one may extend a lease.
+    /// Responds to the KeepAlives that are due. Only a master that holds the master lease may extend a session lease.
     pub(crate) fn answer_keep_alives(&mut self) {
         if !self.holds_master_lease() {
             return;
@@ -321,7 +322,7 @@ impl Chubby {
         }
     }
 
-    /// When the master has something to do, if nothing else happens.
+    /// The master's next timer deadline.
     pub(crate) fn office_deadline(&self) -> Option<Time> {
         let office = self.office.as_ref()?;
         let hold_us = self.options.keep_alive_us();

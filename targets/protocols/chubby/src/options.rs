@@ -1,4 +1,4 @@
-//! The settings of a node.
+//! Node configuration.
 
 use splitbrain_consensus::options::{self, OptionError, Setting};
 use splitbrain_paxos::Options as CellOptions;
@@ -7,23 +7,23 @@ use crate::mutants::Mutant;
 
 const MILLION: u64 = 1_000_000;
 
-/// Leases, delays, the settings of the cell, and the planted bug. Times are in microseconds of the node's own clock. The paper's are
-/// some thirty times as long.
+/// Leases, delays, Paxos options and the mutant. Times are in microseconds on the node's own clock. The paper's values
+/// are about 30 times the defaults.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// For how long a replica that follows a master helps to elect nobody else.
+    /// The master lease: how long a replica promises not to help elect another master.
     pub master_lease_us: u64,
-    /// For how long the master waits for a library that is silent.
+    /// The session lease: how long the master waits for an unresponsive library.
     pub session_lease_us: u64,
-    /// For how long calls and sessions wait for a master.
+    /// The grace period: how long calls and sessions wait for a master.
     pub grace_period_us: u64,
-    /// For how long a lock is given to nobody after its holder has failed.
+    /// The lock-delay: how long a lock is unavailable after its holder fails.
     pub lock_delay_us: u64,
-    /// How fast or slow any node's clock may run, parts per million.
+    /// The maximum drift of any node's clock, in parts per million.
     pub clock_drift_bound_ppm: u64,
-    /// The settings of the Paxos below.
+    /// The options of the Paxos replica.
     pub cell: CellOptions,
-    /// The planted bug, if any.
+    /// The enabled mutant, if any.
     pub mutant: Option<Mutant>,
 }
 
@@ -44,8 +44,8 @@ impl Default for Options {
 }
 
 impl Options {
-    /// How much of a lease its holder relies on: so much that it is over here before it is over at whoever gave it, though this clock may
-    /// run slow and the other one fast.
+    /// The duration of a lease as its holder measures it. It expires at the holder first, even if the holder's clock
+    /// runs slow and the grantor's fast.
     pub(crate) fn relied_on(&self, lease_us: u64) -> u64 {
         match self.mutant {
             Some(Mutant::LeaseIgnoresDrift) => lease_us,
@@ -58,17 +58,17 @@ impl Options {
         us.saturating_mul(MILLION - drift) / (MILLION + drift)
     }
 
-    /// How long the master holds a KeepAlive when there is nothing to tell.
+    /// How long the master delays a KeepAlive response when there are no events.
     pub(crate) fn keep_alive_us(&self) -> u64 {
         self.shortened(self.session_lease_us) / 4
     }
 
-    /// How long a library waits for the answer to a KeepAlive before it sends another.
+    /// How long a library waits for a KeepAlive response before it retries.
     pub(crate) fn keep_alive_patience_us(&self) -> u64 {
         2 * self.keep_alive_us()
     }
 
-    /// Sets the option `name`, as `--option name=value` gives it. Those that are not Chubby's own are its cell's.
+    /// Sets the option `name`, as `--option name=value` gives it. The numeric options of Paxos are accepted too.
     ///
     /// # Errors
     /// If there is no such option, or it does not accept the value.
@@ -102,7 +102,7 @@ mod tests {
                 ..Options::default()
             };
             let lease_us = 400_000;
-            // The real time that passes, where the holder's clock runs slow and the other one fast.
+            // The real durations, if the holder's clock runs slow and the grantor's fast.
             let relied_on = options.relied_on(lease_us) * MILLION / (MILLION - drift_ppm);
             let lasts = lease_us * MILLION / (MILLION + drift_ppm);
             assert!(

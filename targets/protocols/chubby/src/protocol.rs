@@ -1,4 +1,4 @@
-//! Chubby behind the contract: inputs are dispatched here.
+//! The [`Protocol`] implementation, which dispatches inputs.
 
 use splitbrain_consensus::{
     EntryView, Inspect, Members, NodeId, Promise, Protocol, Ready, RequestId, Setup, Status, Time, Version,
@@ -134,7 +134,7 @@ impl Protocol for Chubby {
     }
 }
 
-/// What invariants can see is the replica's.
+/// Invariant checks inspect the Paxos replica.
 impl Inspect for Chubby {
     const WORDS: Words = Paxos::WORDS;
 

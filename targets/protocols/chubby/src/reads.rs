@@ -1,4 +1,4 @@
-//! The ways to read, and the reads that the master answers.
+//! Read modes, and reads at the master.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Effect, NodeId, Protocol, RequestId, Version};
@@ -10,9 +10,9 @@ use crate::{Chubby, Mutant, file};
 /// How a read is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ReadMode {
-    /// From the node's cache, or else by the master, whose answer is then kept. Linearizable while clocks keep their bound.
+    /// From the node's cache, which a miss fills from the master. Linearizable if clock drift is within its bound.
     Cached,
-    /// By the master, from what it has applied. Linearizable while clocks keep their bound.
+    /// From the master's applied state. Linearizable if clock drift is within its bound.
     Master,
     /// In a slot of the cell's log, like a write (PML §5.2). Linearizable.
     Log,
@@ -20,20 +20,20 @@ pub enum ReadMode {
 
 splitbrain_consensus::read_modes!(ReadMode: Cached = "cached", Master = "master", Log = "log");
 
-/// A read that the master is to answer.
+/// A read pending at the master.
 #[derive(Debug)]
 pub(crate) struct Question {
     pub(crate) id: RequestId,
     pub(crate) query: Vec<u8>,
-    /// The session that would keep the answer.
+    /// The session that wants to cache the result.
     pub(crate) keeps: Option<SessionId>,
-    /// What must be applied first: all that was chosen when the master was sure of its lease.
+    /// The read index: the last slot that was chosen when the master checked its lease.
     pub(crate) needs: Option<Version>,
 }
 
 impl Chubby {
-    /// Answers the reads for which this master has applied enough. An acknowledged write is chosen, but this replica need not have
-    /// applied it yet: its own disk may be slower than those of the others.
+    /// Serves the reads whose read index is applied. An acknowledged write is chosen but may not be applied here yet,
+    /// because the master's disk can be slower than the others.
     pub(crate) fn answer_questions(&mut self) {
         if !self.holds_master_lease() {
             return;
@@ -59,7 +59,7 @@ impl Chubby {
         }
     }
 
-    /// The state machine has answered a read for another node's client.
+    /// Sends the result of a read to the client's node.
     pub(crate) fn pass_answer_on(&mut self, id: RequestId, result: Vec<u8>) {
         let Some(office) = &mut self.office else { return };
         if let Some(grant) = office.answering.remove(&id) {
@@ -78,8 +78,8 @@ impl Chubby {
 }
 
 impl Office {
-    /// Lets a session keep what it is about to be told, unless one of the files is being changed: one round of invalidations is then
-    /// enough for each write (§2.7).
+    /// Permits a session to cache a result, unless one of its files is being written. That way each write needs only
+    /// one round of invalidations (§2.7).
     fn grant(&mut self, node: NodeId, session: SessionId, query: &[u8], heeds_writes: bool) -> Option<Grant> {
         let files = file::read(query)?;
         if heeds_writes && files.iter().any(|file| self.writes.is_changing(file)) {

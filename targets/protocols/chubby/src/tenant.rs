@@ -1,5 +1,6 @@
-//! A session as the master sees it (§2.8). KeepAlives are held until there is something to tell, or the lease should grow; an answer
-//! brings the events that the library has not confirmed, so that none can keep its session without heeding them.
+//! The master's state for a session (§2.8). The master delays a KeepAlive response until there is an event or the lease
+//! needs extending. Each response carries all unacknowledged events, so a library cannot keep its session without
+//! processing them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,31 +9,31 @@ use splitbrain_consensus::Time;
 use crate::File;
 use crate::message::{Event, EventNumber, Grant, SessionId};
 
-/// How many files one session may cache; more are read, but not kept.
+/// The maximum number of files that a session may cache. Reads of further files are not cached.
 const CACHED_FILES_MAX: usize = 65_536;
 
 /// A session.
 #[derive(Debug)]
 pub(crate) struct Tenant {
     pub(crate) session: SessionId,
-    /// From then on the library relies on nothing that it was told.
+    /// When the session lease expires, after which the library no longer uses its cache.
     pub(crate) lease_ends: Time,
     /// When the lease was last extended: `None` if this master has not done so yet.
     extended: Option<Time>,
-    /// The KeepAlive that waits for its answer, and since when.
+    /// The number and arrival time of the KeepAlive that awaits a response.
     pub(crate) held: Option<(u64, Time)>,
     last_event: EventNumber,
     heard: EventNumber,
     /// The files that the library may have in its cache.
     cached: BTreeSet<File>,
-    /// Those that it was, or will be, told to drop, by the event that says so.
+    /// The unacknowledged invalidations, with their event numbers.
     invalid: BTreeMap<File, EventNumber>,
-    /// Whether its first event tells that there is another master.
+    /// Whether the first event is a failover.
     begins_with_fail_over: bool,
 }
 
 impl Tenant {
-    /// One that has just asked for its session.
+    /// A newly opened session.
     pub(crate) fn new(session: SessionId, lease_ends: Time, held: Option<(u64, Time)>) -> Self {
         Self {
             session,
@@ -47,7 +48,7 @@ impl Tenant {
         }
     }
 
-    /// One of an earlier master's. Its cache may hold anything until it has heard of the fail-over (§2.9).
+    /// A session inherited from an earlier master. It may cache anything until it acknowledges the failover (§2.9).
     pub(crate) fn inherited(session: SessionId, lease_ends: Time) -> Self {
         Self {
             last_event: EventNumber(1),
@@ -56,7 +57,7 @@ impl Tenant {
         }
     }
 
-    /// Whether its cache may hold what an earlier master told it.
+    /// Whether the session has yet to acknowledge the failover.
     pub(crate) fn is_unaware(&self) -> bool {
         self.begins_with_fail_over && self.heard < EventNumber(1)
     }
@@ -65,14 +66,14 @@ impl Tenant {
         self.heard >= event
     }
 
-    /// A KeepAlive has come: the library has dealt with all events up to `heard`.
+    /// Records a KeepAlive that acknowledges all events up to `heard`.
     pub(crate) fn keep_alive(&mut self, number: u64, heard: EventNumber, since: Time) {
         self.heard = self.heard.max(heard);
         self.invalid.retain(|_, event| *event > heard);
         self.held = Some((number, since));
     }
 
-    /// When the KeepAlive that waits is to be answered: at once if there is something to tell or the session is new.
+    /// When to respond to the pending KeepAlive: immediately if there are unacknowledged events or the session is new.
     pub(crate) fn answers_at(&self, hold_us: u64) -> Option<Time> {
         let (_, since) = self.held?;
         let has_news = self.heard < self.last_event;
@@ -80,7 +81,8 @@ impl Tenant {
         Some(extended.map_or(since, |extended| extended.plus_micros(hold_us)))
     }
 
-    /// Extends the lease. Returns the KeepAlive that waited, since when, the last event, and all that are not confirmed.
+    /// Extends the lease. Returns the pending KeepAlive's number and arrival time, the last event number, and the
+    /// unacknowledged events.
     pub(crate) fn extend(
         &mut self,
         now: Time,
@@ -95,7 +97,7 @@ impl Tenant {
         Some((number, since, self.last_event, events))
     }
 
-    /// Lets the library keep the answer to a read of these files.
+    /// Permits the library to cache the result of a read of these files.
     pub(crate) fn grant(&mut self, session: SessionId, files: Vec<File>) -> Option<Grant> {
         let after = self.last_event;
         if session != self.session || self.cached.len() + files.len() > CACHED_FILES_MAX {
@@ -105,8 +107,8 @@ impl Tenant {
         Some(Grant { session, after })
     }
 
-    /// The file is about to change. Returns the event that the library must have heard first, if it may have the file. That can be one of
-    /// an earlier write, which it has not confirmed yet.
+    /// Invalidates a file. If the library may cache it, returns the event that it must acknowledge before the write.
+    /// That may be an earlier write's unacknowledged invalidation.
     pub(crate) fn invalidate(&mut self, file: &File) -> Option<EventNumber> {
         if self.cached.remove(file) {
             self.last_event.0 += 1;

@@ -1,4 +1,4 @@
-//! Writes at the master. Each waits until nobody has the files in a cache that it changes, and is then proposed (§2.7).
+//! Writes at the master. A write is proposed once no session caches the files that it modifies (§2.7).
 
 use std::collections::BTreeMap;
 
@@ -13,27 +13,27 @@ use crate::{Chubby, File, Mutant, file};
 /// The writes of one epoch.
 #[derive(Debug, Default)]
 pub(crate) struct Writes {
-    /// How many there were.
+    /// The number of writes started.
     started: u64,
-    /// Those that are not proposed yet, by their number.
+    /// The writes not yet proposed, by number.
     pub(crate) waiting: BTreeMap<u64, Waiting>,
-    /// What each changes that is not applied yet, and by how many a file is being changed. (One that the replica gives up without a word
-    /// stays here, and its files out of all caches, until the epoch ends.)
+    /// The files of each write that is not yet applied; `changing` counts these writes per file. If Paxos silently
+    /// drops a write, its files stay uncacheable until the epoch ends.
     changes: BTreeMap<u64, Vec<File>>,
     changing: BTreeMap<File, usize>,
 }
 
-/// A write that waits for caches.
+/// A write waiting for its invalidations to be acknowledged.
 #[derive(Debug)]
 pub(crate) struct Waiting {
     pub(crate) id: RequestId,
     command: Vec<u8>,
-    /// Which sessions must have heard what.
+    /// The event that each session must acknowledge.
     caches: Vec<(NodeId, SessionId, EventNumber)>,
 }
 
 impl Writes {
-    /// Whether a write of the file is under way, so that nobody may cache it.
+    /// Whether a write to the file is in progress, which makes it uncacheable.
     pub(crate) fn is_changing(&self, file: &File) -> bool {
         self.changing.contains_key(file)
     }
@@ -47,7 +47,7 @@ impl Writes {
         self.waiting.insert(self.started, write);
     }
 
-    /// A write has taken effect here.
+    /// Records that a write has been applied.
     pub(crate) fn applied(&mut self, write: u64) {
         for file in self.changes.remove(&write).into_iter().flatten() {
             if let Some(count) = self.changing.get_mut(&file) {
@@ -61,7 +61,7 @@ impl Writes {
 }
 
 impl Office {
-    /// Tells all sessions to drop these files. Returns whom the write must wait for.
+    /// Invalidates these files in all sessions. Returns the acknowledgments that the write must wait for.
     fn invalidate(&mut self, files: &[File]) -> Vec<(NodeId, SessionId, EventNumber)> {
         let mut caches = Vec::new();
         for (node, tenant) in &mut self.tenants {
@@ -73,7 +73,7 @@ impl Office {
         caches
     }
 
-    /// Whether a session has heard of the event, or is over.
+    /// Whether the session has acknowledged the event or ended.
     fn is_settled(&self, (node, session, event): &(NodeId, SessionId, EventNumber)) -> bool {
         let tenant = self.tenants.get(node).filter(|tenant| tenant.session == *session);
         tenant.is_none_or(|tenant| tenant.has_heard(*event))
@@ -81,7 +81,7 @@ impl Office {
 }
 
 impl Chubby {
-    /// A client wants something changed.
+    /// Starts a client's write by invalidating its files.
     pub(crate) fn start_write(&mut self, id: RequestId, mut command: Vec<u8>) {
         let delay_us = match self.is(Mutant::NoLockDelay) {
             true => 0,
@@ -89,7 +89,7 @@ impl Chubby {
         };
         let Some(office) = &mut self.office else { return };
         let mut files = Vec::new();
-        // What cannot be read changes nothing, and is answered so.
+        // A malformed command modifies no files. The state machine rejects it.
         if let Ok(mut decoded) = Command::decode(&command) {
             if let Command::Steps(steps) = &mut decoded
                 && office.failed_holders.delay(steps, self.now, delay_us)
@@ -105,7 +105,7 @@ impl Chubby {
         office.writes.start(Waiting { id, command, caches }, files);
     }
 
-    /// Proposes the writes that need not wait any more.
+    /// Proposes the writes whose invalidations are complete.
     pub(crate) fn propose_settled(&mut self) {
         let Some(office) = &mut self.office else { return };
         let waiting = std::mem::take(&mut office.writes.waiting);

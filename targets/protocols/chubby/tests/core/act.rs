@@ -1,4 +1,4 @@
-//! How Chubby is staged. A file is the register of a letter. What the replicas of the cell say to each other is not told: see Paxos.
+//! The test adapter for Chubby. Files are registers named by one letter. Traces omit Paxos messages.
 
 use splitbrain_chubby::message::{Call, Event, Message};
 use splitbrain_chubby::{Chubby, File};
@@ -11,12 +11,12 @@ pub(crate) type Cell = Stage<ChubbyAct>;
 
 pub(crate) struct ChubbyAct;
 
-/// What only scripts of Chubby can say.
+/// Script commands specific to Chubby.
 #[derive(goldenscript::Command)]
 pub(crate) enum Order {
-    /// All replicas lose their leader, then this node its patience, and everything is delivered.
+    /// Expires this node's election timeout and delivers all messages.
     Elect(Node),
-    /// A client of the node wants the lock, and knows that the holder of this token has failed: `acquire n2 failed=7`.
+    /// Acquires the lock, optionally reporting the token of a failed holder: `acquire n2 failed=7`.
     Acquire {
         node: Node,
         #[arg(key)]
@@ -140,7 +140,8 @@ fn told(call: &Call) -> String {
     }
 }
 
-/// The others stop hearing from their leader, the node loses all patience, and everything is delivered.
+/// Advances all clocks so that no node has a recent leader, expires this node's election timeout, and delivers all
+/// messages.
 pub(crate) fn elect(cell: &mut Cell, id: NodeId) {
     let patience_ms = cell.options().cell.patience_us / 1_000;
     for other in cell.ids() {
@@ -150,7 +151,7 @@ pub(crate) fn elect(cell: &mut Cell, id: NodeId) {
     cell.deliver(&Which::default());
 }
 
-/// A client of the node wants the lock. Returns the request's number.
+/// Submits a request to acquire the lock. Returns the request's number.
 pub(crate) fn acquire(cell: &mut Cell, node: NodeId, failed: Option<i64>) -> u64 {
     let lock = Object {
         kind: Kind::Lock,

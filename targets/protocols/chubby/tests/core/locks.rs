@@ -1,4 +1,4 @@
-//! Locks: the sequencer that grows, and the bug that a planted one is.
+//! Sequencers and the lock-delay.
 
 use splitbrain_chubby::{Mutant, Options};
 use splitbrain_consensus::NodeId;
@@ -7,7 +7,7 @@ use crate::act::{Cell, acquire, elect};
 
 const MASTER: NodeId = NodeId(1);
 
-/// What a second client is answered who knows at once that the holder has failed.
+/// The response to a second client that immediately reports the holder as failed.
 fn answer_to_the_next(mutant: Option<Mutant>) -> String {
     let options = Options {
         mutant,

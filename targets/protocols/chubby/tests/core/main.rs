@@ -1,5 +1,5 @@
-//! Tests of the Chubby core from outside: golden scripts that read as storyboards, and the names that users give. They drive whole cores
-//! through the contract, on a [`splitbrain_stage::Stage`] whose clocks, network and disks stand still until they are told to move.
+//! Black-box tests of the core: golden scripts and user-facing names. They drive complete cores through the `Protocol`
+//! trait, in a [`splitbrain_stage::Stage`] whose clocks, network and disks advance only on command.
 
 mod act;
 mod golden;

@@ -1,5 +1,5 @@
-//! Chubby under the simulator, with the invariants of its cell and clients that notice old values. (The harness runs the same seeds with a
-//! checked history.)
+//! Chubby in the simulator, with the Paxos invariants and clients that detect stale reads. The harness runs the same
+//! seeds with a checked history.
 
 use std::collections::BTreeMap;
 
@@ -10,16 +10,16 @@ use splitbrain_consensus::sim::{
 use splitbrain_service::{Answer, Command, Query, Registers};
 use splitbrain_stage::simulation::{assert_detected, assert_deterministic, cases};
 
-/// So many registers: few, so that they are cached and written all the time.
+/// The number of registers. It is small so that they are constantly cached and written.
 const KEYS: u64 = 3;
 const DRIFT_PPM: u64 = 300_000;
 
-/// Clients that write and read a few registers. Slots order all writes. So a read is old if it shows an earlier one than anybody had seen
-/// before it was asked.
+/// Clients that write and read a few registers. Slots order all writes, so a read is stale if it returns an earlier
+/// version than any client had observed before the read was invoked.
 struct Watchful {
     modes: &'static [ReadMode],
     threads: Vec<Thread>,
-    /// By key: the last version that anybody has seen.
+    /// The highest version that any client has observed, by key.
     seen: BTreeMap<u64, u64>,
     old: u64,
 }
@@ -28,7 +28,7 @@ struct Watchful {
 struct Thread {
     ops: u64,
     key: u64,
-    /// What had been seen of the key when it was asked for.
+    /// The key's highest observed version when the operation was invoked.
     seen_before: u64,
 }
 
@@ -89,7 +89,7 @@ fn run(seed: u64, config: &SimConfig, mutant: Option<Mutant>, modes: &'static [R
         ..Options::default()
     };
     if seed % 2 == 1 {
-        // Sessions that outlast a fail-over: else no cache has anything left when another master comes.
+        // Sessions must outlast a failover, or every cache is empty by the time there is a new master.
         options.session_lease_us = 1_000_000;
         options.master_lease_us = 60_000;
         options.cell.patience_us = 60_000;
