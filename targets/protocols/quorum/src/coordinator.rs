@@ -1,5 +1,5 @@
-//! The requests of clients: first replicas are asked for what they hold, then, for a write and for some reads, a value is
-//! stored at them.
+//! The coordinator of client requests. The query phase reads from the replicas. Writes and some reads then store a
+//! value at them in an update phase.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::message::{Cell, Message};
 use crate::reads::ReadMode;
 use crate::{Mutant, Quorum, Quorums, Stamp};
 
-/// A request that is under way.
+/// A request in progress.
 #[derive(Debug)]
 pub(crate) struct Request {
     id: RequestId,
@@ -18,28 +18,28 @@ pub(crate) struct Request {
     goal: Goal,
     phase: Phase,
     since: Time,
-    /// When replicas were last asked.
+    /// When messages were last sent to the replicas.
     asked: Time,
 }
 
-/// What the client wants.
+/// The client's operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Goal {
     Write(i64),
     Read(ReadMode),
 }
 
-/// How far a request has come.
+/// The phase of a request.
 #[derive(Debug)]
 enum Phase {
-    /// Replicas say what they hold.
+    /// The query phase, with the responses so far.
     Asking(BTreeMap<NodeId, Option<Cell>>),
-    /// They store the value. These have it.
+    /// The update phase, with the replicas that have the value.
     Storing { cell: Cell, at: BTreeSet<NodeId> },
 }
 
 impl Quorums {
-    /// How many replicas say what they hold before a request goes on.
+    /// The number of responses that the query phase needs.
     fn answers_for(self, goal: Goal) -> usize {
         match goal {
             Goal::Read(ReadMode::One) => 1,
@@ -89,13 +89,13 @@ impl Quorum {
         self.requests.insert(id.seq, request);
     }
 
-    /// The request, unless it has ended or is one of an earlier life.
+    /// The request, unless it has finished or belongs to an earlier incarnation.
     fn request(&mut self, id: RequestId) -> Option<&mut Request> {
         let is_mine = id.node == self.id && id.incarnation == self.incarnation;
         self.requests.get_mut(&id.seq).filter(|_| is_mine)
     }
 
-    /// Asks the replicas that have not answered in this phase.
+    /// Sends the current phase's message to the replicas that have not responded.
     fn ask_the_silent(&mut self, seq: u64) {
         let now = self.now;
         let Some(request) = self.requests.get_mut(&seq) else {
@@ -106,7 +106,7 @@ impl Quorum {
         let mut replicas = self.ring.replicas(key);
         match &request.phase {
             Phase::Asking(answers) => {
-                // Where one answer is enough, that is its own, if it has one.
+                // If one response suffices and this node is a replica, use the local copy.
                 if self.quorums.answers_for(request.goal) == 1 && replicas.contains(&self.id) {
                     replicas = vec![self.id];
                 }
@@ -125,7 +125,7 @@ impl Quorum {
         }
     }
 
-    /// A replica says what it holds, or another node what it keeps for that replica.
+    /// Handles a query response from replica `home`, or from its fallback node.
     pub(crate) fn on_held(&mut self, from: NodeId, home: NodeId, id: RequestId, cell: Option<Cell>) {
         let quorums = self.quorums;
         let Some(request) = self.request(id) else { return };
@@ -154,7 +154,7 @@ impl Quorum {
         }
     }
 
-    /// Stores a value under a greater version than `latest`, which no other write ever has.
+    /// Starts the update phase of a write, with a unique version greater than `latest`.
     fn write_after(&mut self, id: RequestId, value: i64, latest: Option<Cell>) {
         let life = match self.is(Mutant::VersionReused) {
             true => splitbrain_consensus::Incarnation(0),
@@ -173,7 +173,7 @@ impl Quorum {
         self.store(id, Cell { stamp, value }, BTreeSet::new());
     }
 
-    /// Stores a value at the replicas, of which these have it.
+    /// Starts the update phase. The replicas in `at` already have the value.
     fn store(&mut self, id: RequestId, cell: Cell, at: BTreeSet<NodeId>) {
         if let Some(request) = self.request(id) {
             request.phase = Phase::Storing { cell, at };
@@ -181,7 +181,7 @@ impl Quorum {
         }
     }
 
-    /// What an atomic read saw must be at W replicas before anybody hears of it: else the next reader might miss it.
+    /// An atomic read must store its value at W replicas before returning it, or a later read could miss it.
     fn write_back(
         &mut self,
         id: RequestId,
@@ -205,7 +205,7 @@ impl Quorum {
         }
     }
 
-    /// Sends the latest value to the replicas that answered with less. Nobody waits for that.
+    /// Read repair: asynchronously sends the latest value to the replicas that returned an older one.
     fn repair(
         &mut self,
         id: RequestId,
@@ -222,7 +222,7 @@ impl Quorum {
         }
     }
 
-    /// A replica has the value on disk, or another node has it for that replica.
+    /// Handles an acknowledgment that the value is durable at replica `home`, or at its fallback node.
     pub(crate) fn on_stored(&mut self, home: NodeId, id: RequestId) {
         let (me, needed) = (self.id, self.quorums.w);
         let is_early = self.is(Mutant::AckBeforeQuorum);
@@ -235,7 +235,7 @@ impl Quorum {
         let (cell, count, is_here) = (*cell, at.len(), at.contains(&me));
         let is_done = match goal {
             Goal::Write(_) if is_early => true,
-            // Whoever reads the copy of this node then finds the write.
+            // Also wait for the local replica, so that a local read observes the write.
             Goal::Write(_) => count >= needed && (is_here || !self.ring.replicas(key).contains(&me)),
             Goal::Read(_) => count >= needed,
         };
@@ -251,7 +251,7 @@ impl Quorum {
         }
     }
 
-    /// Answers a read.
+    /// Responds to a read.
     fn show_client(&mut self, id: RequestId, cell: Option<Cell>, served_by: NodeId) {
         let answer = Answer::Value {
             value: cell.map(|cell| cell.value),
@@ -260,7 +260,7 @@ impl Quorum {
         self.answer(id, &answer, served_by);
     }
 
-    /// Ends a request.
+    /// Completes a request.
     fn answer(&mut self, id: RequestId, answer: &Answer, served_by: NodeId) {
         self.requests.remove(&id.seq);
         self.out.effects.push(Effect::Answer {
@@ -271,7 +271,7 @@ impl Quorum {
         });
     }
 
-    /// Asks again where answers are missing, and gives up requests that have waited too long.
+    /// Retransmits to unresponsive replicas, and fails requests that have timed out.
     pub(crate) fn sweep(&mut self) {
         if self.now < self.next_sweep {
             return;
@@ -292,7 +292,8 @@ impl Quorum {
                 self.ask_stand_ins(seq);
                 continue;
             }
-            // A write that was sent out may be somewhere, and a later read may spread it. Nothing else has an effect.
+            // A write in its update phase may have reached a replica, and a later read may propagate it. Other requests
+            // have had no effect.
             let refusal = match (request.goal, &request.phase) {
                 (Goal::Write(_), Phase::Storing { .. }) => Refusal::Unknown,
                 _ => Refusal::Unavailable,
@@ -304,14 +305,14 @@ impl Quorum {
         self.bring_hints();
     }
 
-    /// Lets other nodes stand in for the replicas that have not answered, where they may.
+    /// Sloppy quorum: if hinted handoff is enabled, contacts fallback nodes in place of unresponsive replicas.
     fn ask_stand_ins(&mut self, seq: u64) {
         let Some(request) = self.requests.get(&seq).filter(|_| self.options.hinted_hand_off) else {
             return;
         };
         let (id, key) = (request.id, request.key);
         let (cell, answered): (Option<Cell>, BTreeSet<NodeId>) = match &request.phase {
-            // What one replica shows never goes back, which nobody else can promise for it.
+            // Single-replica reads are monotonic per replica, which a fallback node cannot guarantee.
             Phase::Asking(_) if request.goal == Goal::Read(ReadMode::One) => return,
             Phase::Asking(answers) => (None, answers.keys().copied().collect()),
             Phase::Storing { cell, at } => (Some(*cell), at.clone()),

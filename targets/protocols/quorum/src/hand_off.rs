@@ -1,5 +1,5 @@
-//! Hinted hand-off (Dynamo): while a replica cannot be reached, another node keeps its writes, and brings them when
-//! it is back.
+//! Hinted handoff (Dynamo): a fallback node stores the writes for an unreachable replica, and delivers them when it
+//! returns.
 
 use std::collections::BTreeMap;
 
@@ -8,19 +8,19 @@ use splitbrain_consensus::NodeId;
 use crate::Quorum;
 use crate::message::{Cell, Message};
 
-/// So many hints are brought to a replica at once. The others follow when these have arrived.
+/// The maximum number of hints sent to a replica at once. The rest follow when these are acknowledged.
 const HINTS_AT_ONCE: usize = 100;
 
 impl Quorum {
-    /// Who stands in for the replicas of `key` that have not answered: the nodes behind them on the ring, in turn.
+    /// Pairs each unresponsive replica of `key` with a fallback node, round-robin from the next nodes on the ring.
     pub(crate) fn stand_ins(&self, key: u64, silent: &[NodeId]) -> Vec<(NodeId, NodeId)> {
         let others = self.ring.others(key);
         let stand_ins = others.iter().cycle();
-        // Without others the circle is empty, and so is this.
+        // The result is empty if there are no other nodes.
         silent.iter().copied().zip(stand_ins.copied()).collect()
     }
 
-    /// Brings what it keeps to those that it is for.
+    /// Sends the stored hints to their replicas.
     pub(crate) fn bring_hints(&mut self) {
         let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
         let is_next = |(home, ..): &(NodeId, u64, Cell)| {

@@ -1,41 +1,53 @@
-//! Replicated registers without a leader: every node takes reads and writes, and asks as many replicas as it takes.
+//! Leaderless quorum replication of registers. Each key has N replicas, a read queries R of them, and a write is stored
+//! at W of them.
 //!
-//! - David Gifford, *Weighted voting for replicated data* (SOSP 1979): a read asks R of the N replicas of a key, a write
-//!   is stored at W of them, and where R + W > N each read meets the latest write.
-//! - Hagit Attiya, Amotz Bar-Noy and Danny Dolev, *Sharing memory robustly in message-passing systems* (J. ACM 1995),
-//!   cited here as ABD: that is not enough for a linearizable register. A reader must write back what it has read before
-//!   it returns it.
-//! - Leslie Lamport, *On interprocess communication* (Distributed Computing 1986): what it is enough for is a *regular*
-//!   register. Two reads beside a slow write may see the new value, then the old one.
-//! - Giuseppe DeCandia and others, *Dynamo: Amazon's highly available key-value store* (SOSP 2007): keys on a ring of
-//!   nodes, read repair, and hinted hand-off.
+//! # Protocol
 //!
-//! Whoever is asked coordinates. For a write it asks R replicas for their versions, takes a greater one
-//! ([`Stamp`]), and stores value and version at the replicas until W of them have both on disk. For a read it asks
-//! R replicas and takes the latest answer; how much more it does is the client's choice ([`ReadMode`]).
+//! Any node accepts a request and acts as its *coordinator*. A request has up to two phases:
 //!
-//! [`Waro`], *write all, read one*, is the same core with W = N and R = 1.
+//! 1. **Query.** The coordinator collects the values and versions of R replicas, and takes the latest.
+//! 2. **Update.** It sends a value and version to the replicas, and waits until W of them have made it durable.
 //!
-//! Where the papers leave a choice, this is what is done here:
-//! - any node may write any key, so a version is a counter with the writer's name (Nancy Lynch and Alexander Shvartsman,
-//!   *Robust emulation of shared memory using dynamic quorum-acknowledged broadcasts*, FTCS 1997). A node that restarts is
-//!   another writer: it does not know which counters it had used;
-//! - a replica shows a value only when it is on disk, so that what a node answers alone never goes back, not even when it
-//!   restarts;
-//! - a node that holds the key itself acknowledges a write when its own disk has it too, so that its own copy is never
-//!   behind what it has acknowledged;
-//! - all replicas of a key are asked, and the first answers count. Those that do not answer are asked again until the
-//!   request is given up;
-//! - a handed-off write counts towards W, as Dynamo's *sloppy quorums* have it. R + W > N then promises nothing any more.
+//! A write runs both phases, with a new version ([`Stamp`]) greater than any that it saw. A read runs the query phase,
+//! and its [`ReadMode`] determines whether it also writes the value back. [`Waro`] (*write all, read one*) is the same
+//! core with W = N and R = 1.
 //!
-//! What is left out: transactions, compare-and-set (two values cannot be compared and set by asking quorums alone:
-//! that takes consensus) and deletion; several versions side by side, as Dynamo's vector clocks keep them: here the greater
-//! version wins; the comparison of whole replicas in the background, so that a replica that missed a write gets it by
-//! a read's repair, a hint or the next write; changes of members; votes of unlike weight.
+//! # Guarantees and sources
 //!
-//! The layout: `coordinator.rs` has the requests of clients; `replica.rs` what a node holds for others, and its disk;
-//! `hand_off.rs` what it holds for replicas that cannot be reached; `store.rs` the state and what all of them use;
-//! `mutants.rs` the planted bugs.
+//! - If R + W > N, every read quorum intersects the quorum of the latest write: David Gifford, *Weighted voting for
+//!   replicated data* (SOSP 1979).
+//! - That gives only a *regular* register. Two reads concurrent with a slow write may return the new value and then the
+//!   old one: Leslie Lamport, *On interprocess communication* (Distributed Computing 1986).
+//! - For an *atomic* (linearizable) register, a reader must write back the value before returning it: Hagit Attiya,
+//!   Amotz Bar-Noy and Danny Dolev, *Sharing memory robustly in message-passing systems* (J. ACM 1995), cited as ABD.
+//! - Key placement on a ring, read repair and hinted handoff follow Giuseppe DeCandia et al., *Dynamo: Amazon's highly
+//!   available key-value store* (SOSP 2007).
+//!
+//! # Design choices
+//!
+//! - Any node may write any key, so a version is a counter paired with the writer's ID (Nancy Lynch and Alexander
+//!   Shvartsman, *Robust emulation of shared memory using dynamic quorum-acknowledged broadcasts*, FTCS 1997). A
+//!   restarted node is a new writer, because it does not know which counters it has used.
+//! - A replica exposes a value only once it is durable, so its reads are monotonic, even across restarts.
+//! - A coordinator that is a replica of the key also waits for its own disk before it acknowledges a write, so its copy
+//!   never lags its acknowledgments.
+//! - The coordinator contacts all replicas and uses the first responses. It retransmits to the others until the request
+//!   times out.
+//! - A hinted write counts toward W, as in Dynamo's *sloppy quorums*. R + W > N then no longer guarantees intersection.
+//!
+//! These are not implemented: transactions; compare-and-set, which requires consensus; deletion; sibling versions with
+//! vector clocks (the greater version wins); membership changes; weighted votes; and anti-entropy, so a replica gets a
+//! missed write only from read repair, a hint or the next write.
+//!
+//! # Modules
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `store`, `protocol`, `waro` | Node state, input dispatch, and the write-all-read-one variant |
+//! | `coordinator`, `reads` | The two phases of a request; read modes |
+//! | `replica`, `hand_off` | Replica storage and its log; hinted handoff |
+//! | `ring`, `stamp`, [`message`] | Key placement and quorum sizes, versions, messages |
+//! | `options`, `mutants` | Configuration and deliberate bugs |
 
 mod coordinator;
 mod hand_off;

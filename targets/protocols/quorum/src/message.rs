@@ -1,4 +1,4 @@
-//! What nodes say to each other, and what they persist.
+//! Protocol messages and durable log records.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{NodeId, RequestId};
@@ -8,71 +8,71 @@ use crate::Stamp;
 /// A value with its version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cell {
-    /// The version of the write that put it there.
+    /// The version of the write that stored it.
     pub stamp: Stamp,
     /// The value.
     pub value: i64,
 }
 
-/// A message. Any of them may be lost, repeated or late.
+/// A message between nodes. Any message may be lost, duplicated or delayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// What do you hold?
+    /// The query phase: requests the register's value and version.
     Ask {
-        /// The request that needs it.
+        /// The client request.
         id: RequestId,
         /// The register.
         key: u64,
-        /// The replica that is asked: the receiver, or one that could not be reached.
+        /// The intended replica: the receiver, or an unreachable replica for which it is the fallback.
         home: NodeId,
     },
-    /// The answer to `Ask`.
+    /// The response to `Ask`.
     Held {
         /// The request.
         id: RequestId,
-        /// The replica that it is for.
+        /// The intended replica.
         home: NodeId,
-        /// What is on disk; nothing where the register was never written.
+        /// The durable value, or `None` if the register was never written.
         cell: Option<Cell>,
     },
-    /// Keep this, unless you have something later.
+    /// The update phase: stores the value unless the receiver has a later version.
     Store {
-        /// The request that it is of.
+        /// The client request.
         id: RequestId,
         /// The register.
         key: u64,
         /// Its value.
         cell: Cell,
-        /// The replica that it is for: the receiver, or one that could not be reached.
+        /// The intended replica: the receiver, or an unreachable replica for which it is the fallback.
         home: NodeId,
     },
-    /// This, or something later, is on disk.
+    /// The response to `Store`: that version or a later one is durable.
     Stored {
         /// The request.
         id: RequestId,
-        /// The replica that it is for.
+        /// The intended replica.
         home: NodeId,
     },
-    /// A write that was kept for you while you could not be reached.
+    /// Delivers a hinted write to the replica that was unreachable.
     HandOff {
         /// The register.
         key: u64,
         /// Its value.
         cell: Cell,
     },
-    /// The answer to `HandOff`: it is on disk.
+    /// The response to `HandOff`: the write is durable.
     HandedOff {
         /// The register.
         key: u64,
-        /// The version that need not be kept any more.
+        /// The version whose hint can be discarded.
         stamp: Stamp,
     },
 }
 
-/// A value on disk: later records of a register have later versions, or are void.
+/// A durable log record. On replay, the record with the highest version of a register wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The replica that it is for: this node, or one that could not be reached.
+    /// The intended replica: this node, or an unreachable replica if the record is a hint.
     pub home: NodeId,
     /// The register.
     pub key: u64,

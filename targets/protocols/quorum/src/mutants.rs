@@ -1,27 +1,27 @@
-//! The planted bugs. Each breaks one rule that the promises of the registers rest on, and is chosen at run time.
+//! Mutants: deliberate bugs, selected at run time, that each break one rule of the protocol.
 
 use splitbrain_consensus::{Planted, describe_mutants};
 
-/// A planted bug.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
     /// A write is acknowledged when one replica has it.
     AckBeforeQuorum,
-    /// A write takes its version after what the coordinator itself holds.
+    /// A write skips the query phase and derives its version from the coordinator's own copy.
     VersionWithoutAsking,
-    /// An atomic read is answered while its value is still being written back.
+    /// An atomic read returns before its write-back completes.
     AtomicWithoutWaiting,
-    /// A read takes the first of R answers for the latest.
+    /// A read returns the first of R responses instead of the latest.
     FirstInsteadOfLatest,
-    /// A replica keeps what came last, not what is latest.
+    /// A replica keeps the value that arrived last instead of the highest version.
     OlderReplacesNewer,
-    /// The versions of a node do not tell its lives apart.
+    /// Versions omit the writer's incarnation.
     VersionReused,
-    /// A replica acknowledges, and shows, what is not on disk yet.
+    /// A replica acknowledges and exposes a value before it is durable.
     AckBeforeSync,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::AckBeforeQuorum,

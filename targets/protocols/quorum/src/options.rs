@@ -1,12 +1,12 @@
-//! The settings of a node.
+//! Node configuration.
 
 use crate::mutants::Mutant;
 use crate::ring::{Misfit, Quorums};
 
-/// Which of the two systems it is.
+/// The variant of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Kind {
-    /// Reads and writes ask as many replicas as is said, majorities else.
+    /// Configurable R and W, which default to majorities.
     #[default]
     Quorum,
     /// Writes go to all replicas, and reads to one.
@@ -14,7 +14,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Its name as a system.
+    /// The system's name.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -24,28 +24,28 @@ impl Kind {
     }
 }
 
-/// Quorums, times, limits, and the planted bug. Times are in microseconds of the node's own clock.
+/// Quorum sizes, timeouts, limits and the mutant. Times are in microseconds on the node's own clock.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
     /// The system.
     pub kind: Kind,
-    /// How many replicas a key has; all nodes where it is not said.
+    /// The number of replicas per key. Defaults to all nodes.
     pub n: Option<usize>,
-    /// How many of them a read asks; a majority where it is not said.
+    /// The read quorum size. Defaults to a majority of the replicas.
     pub r: Option<usize>,
-    /// How many of them a write needs; a majority where it is not said.
+    /// The write quorum size. Defaults to a majority of the replicas.
     pub w: Option<usize>,
-    /// Whether a reader sends what it returns to replicas that answered with less.
+    /// Whether a read sends its result to the replicas that returned an older version.
     pub read_repair: bool,
-    /// Whether other nodes keep writes for replicas that do not answer, and count for them.
+    /// Whether fallback nodes store writes for unresponsive replicas and count toward quorums.
     pub hinted_hand_off: bool,
-    /// After how long replicas that have not answered are asked again.
+    /// The retransmission interval.
     pub repeat_after_us: u64,
-    /// After how long a request is given up.
+    /// The request timeout.
     pub give_up_after_us: u64,
-    /// The log is written anew when it has so many records more than there are registers.
+    /// The log is compacted when it has this many records more than twice the number of registers and hints.
     pub compaction_threshold_records: usize,
-    /// The planted bug, if any.
+    /// The enabled mutant, if any.
     pub mutant: Option<Mutant>,
 }
 
@@ -78,10 +78,10 @@ impl Options {
         }
     }
 
-    /// N, R and W in a cluster of so many nodes.
+    /// N, R and W for a cluster of `nodes` nodes.
     ///
     /// # Errors
-    /// If there cannot be such quorums.
+    /// If the options are impossible for that cluster size.
     pub fn quorums(&self, nodes: usize) -> Result<Quorums, Misfit> {
         let n = self.n.unwrap_or(nodes);
         if n > nodes {
@@ -152,7 +152,7 @@ impl Options {
         Ok(())
     }
 
-    /// The names of the options. What *write all, read one* says itself, nobody else can.
+    /// The names of the options. `waro` fixes R and W, so it omits the options that concern them.
     fn known(&self) -> &'static [&'static str] {
         const OF_BOTH: usize = 4;
         const KNOWN: [&str; 8] = [
@@ -172,29 +172,29 @@ impl Options {
     }
 }
 
-/// Why an option was refused.
+/// An invalid option.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OptionError {
-    /// There is none of that name.
+    /// The name is unknown.
     #[error("unknown {system} option `{name}`; known: {known}")]
     Unknown {
         /// The system.
         system: &'static str,
         /// The name.
         name: String,
-        /// The names that there are.
+        /// The valid names.
         known: String,
     },
-    /// It does not take that value.
+    /// The value is invalid.
     #[error("{system} option `{name}` takes {expected}, not `{value}`")]
     Value {
         /// The system.
         system: &'static str,
         /// The option.
         name: String,
-        /// What it was to be.
+        /// The given value.
         value: String,
-        /// What it can be.
+        /// A description of the valid values.
         expected: &'static str,
     },
 }

@@ -1,4 +1,4 @@
-//! The store behind the contract: inputs are dispatched here, and outputs gathered.
+//! The [`Protocol`] implementation, which dispatches inputs and collects outputs.
 
 use splitbrain_consensus::{
     CatchUp, Inspect, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Time, Version, Words,
@@ -41,7 +41,7 @@ impl Protocol for Quorum {
     }
 
     fn read_result(&mut self, _id: RequestId, _result: Vec<u8>) {
-        // It keeps its registers itself, and reads no state machine.
+        // The core stores its own registers and never queries the state machine.
     }
 
     fn persisted(&mut self, position: u64) {
@@ -49,10 +49,10 @@ impl Protocol for Quorum {
     }
 
     fn snapshot_taken(&mut self, _version: Version, _snapshot: Vec<u8>) {
-        // It asks for none.
+        // The core never requests a snapshot.
     }
 
-    /// The members are fixed here.
+    /// Membership is static.
     fn change_members(&mut self, _members: Vec<NodeId>) -> bool {
         false
     }
@@ -65,7 +65,7 @@ impl Protocol for Quorum {
         }
     }
 
-    /// Nobody leads.
+    /// There is no leader.
     fn transfer_leadership(&mut self, _to: NodeId) -> bool {
         false
     }
@@ -74,7 +74,7 @@ impl Protocol for Quorum {
         self.take_ready()
     }
 
-    /// Versions count the writes of each key, so that none says how far the node is.
+    /// Versions are per key, so none describes the node's overall progress.
     fn status(&self) -> Status {
         Status {
             role: Role::Peer,

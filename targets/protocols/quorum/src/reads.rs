@@ -1,15 +1,15 @@
-//! The ways to read, by name.
+//! Read modes.
 
 use serde::{Deserialize, Serialize};
 
 /// How a read is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ReadMode {
-    /// The latest answer of R replicas, written back to W of them before it is returned (ABD). Linearizable.
+    /// The latest of R responses, written back to W replicas before it is returned (ABD). Linearizable.
     Atomic,
-    /// The latest answer of R replicas. Regular.
+    /// The latest of R responses. Regular.
     Quorum,
-    /// The answer of one replica: the node itself, or whichever is first.
+    /// The response of one replica: the node itself if it is one, or else the first to respond.
     One,
 }
 

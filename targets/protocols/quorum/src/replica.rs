@@ -1,5 +1,4 @@
-//! What a node holds, and its disk. A value is shown, and vouched for, when it is on disk and not before: what was shown
-//! once is still there after a restart.
+//! Replica storage. A value is exposed and acknowledged only once it is durable, so it survives a restart.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,25 +7,25 @@ use splitbrain_consensus::NodeId;
 use crate::message::{Cell, Message, Record};
 use crate::{Mutant, Quorum, Stamp};
 
-/// A record that was written down, and who waits to hear that it is on disk.
+/// A record that is not yet durable, and the acknowledgment to send when it is.
 #[derive(Clone, Copy, Debug)]
 struct Written {
     record: Record,
     then: Option<(NodeId, Message)>,
 }
 
-/// What a node holds.
+/// A node's registers and hints.
 #[derive(Debug, Default)]
 pub(crate) struct Shelf {
-    /// Its registers, as they are on disk.
+    /// The durable values of its registers.
     registers: BTreeMap<u64, Cell>,
-    /// Writes for replicas that could not be reached.
+    /// Writes stored for unreachable replicas.
     hints: BTreeMap<(NodeId, u64), Cell>,
     /// Records of the next batch.
     new: Vec<Written>,
-    /// Batches on their way to the disk, by their position.
+    /// Batches that are being persisted, with their log positions.
     on_their_way: VecDeque<(u64, Vec<Written>)>,
-    /// How many records the log has, void ones among them.
+    /// The number of records in the log, including obsolete ones.
     records: usize,
 }
 
@@ -35,12 +34,12 @@ impl Shelf {
         self.registers.get(&key).copied()
     }
 
-    /// Some hints, with the replicas that they are for.
+    /// All hints, with their intended replicas.
     pub(crate) fn hints(&self) -> impl Iterator<Item = (NodeId, u64, Cell)> + '_ {
         self.hints.iter().map(|((home, key), cell)| (*home, *key, *cell))
     }
 
-    /// The replica has it now. A later write may have come meanwhile, which it has not.
+    /// Discards a delivered hint, unless a later write has replaced it.
     pub(crate) fn forget_hint(&mut self, home: NodeId, key: u64, stamp: Stamp) {
         if self
             .hints
@@ -51,13 +50,13 @@ impl Shelf {
         }
     }
 
-    /// The records of the next batch are those that were handed out as `position`.
+    /// Records that the current batch was passed to the host as log position `position`.
     pub(crate) fn handed_out(&mut self, position: u64) {
         self.on_their_way
             .push_back((position, std::mem::take(&mut self.new)));
     }
 
-    /// The records that alone matter: one for each register and hint, whether on disk or on its way.
+    /// The compacted log: the latest record for each register and hint, whether durable or pending.
     fn compacted(&self, me: NodeId) -> Vec<Record> {
         let registers = self.registers.iter().map(|(key, cell)| ((me, *key), *cell));
         let hints = self.hints.iter().map(|(place, cell)| (*place, *cell));
@@ -75,7 +74,7 @@ impl Shelf {
 }
 
 impl Quorum {
-    /// What it has on disk of a register: its own, or what it keeps of it for another replica.
+    /// The durable value of a register: this node's own, or its hint for replica `home`.
     pub(crate) fn held(&self, home: NodeId, key: u64) -> Option<Cell> {
         match home == self.id {
             true => self.shelf.register(key),
@@ -83,7 +82,7 @@ impl Quorum {
         }
     }
 
-    /// Keeps a value unless there is a later one, and tells `from` when it, or that, is on disk.
+    /// Stores a value unless there is a later version, and sends `then` to `from` once either is durable.
     pub(crate) fn keep(&mut self, record: Record, from: NodeId, then: Message) {
         let held = self.held(record.home, record.key);
         if held.is_some_and(|held| held.stamp >= record.cell.stamp) && !self.is(Mutant::OlderReplacesNewer) {
@@ -104,13 +103,13 @@ impl Quorum {
         }
     }
 
-    /// Takes over what earlier lives have left on disk.
+    /// Replays the log after a restart.
     pub(crate) fn replay(&mut self, records: Vec<Record>) {
         self.shelf.records = records.len();
         records.into_iter().for_each(|record| self.show(record));
     }
 
-    /// Everything up to `position` is on disk.
+    /// Applies and acknowledges the records that are durable up to `position`.
     pub(crate) fn on_persisted(&mut self, position: u64) {
         while let Some((_, batch)) = self.shelf.on_their_way.pop_front_if(|(at, _)| *at <= position) {
             for Written { record, then } in batch {
@@ -122,7 +121,7 @@ impl Quorum {
         }
     }
 
-    /// Takes over what is on disk, where it is later than what is there.
+    /// Applies a durable record, if its version is later than the current one.
     pub(crate) fn show(&mut self, record: Record) {
         let Record { home, key, cell } = record;
         let held = match home == self.id {
@@ -138,7 +137,7 @@ impl Quorum {
         }
     }
 
-    /// Writes the log anew when most of it is void.
+    /// Compacts the log when most of it is obsolete.
     pub(crate) fn compact_if_due(&mut self) {
         let live = self.shelf.registers.len() + self.shelf.hints.len();
         if self.shelf.new.is_empty()

@@ -1,19 +1,19 @@
-//! Where each key lives, and how many of its replicas a read and a write need.
+//! Key placement and quorum sizes.
 
 use splitbrain_consensus::NodeId;
 
 /// N, R and W.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quorums {
-    /// How many replicas a key has.
+    /// The number of replicas per key.
     pub n: usize,
-    /// How many of them answer before a read, or a write's question for the latest version, goes on.
+    /// The number of responses that the query phase of a read or write needs.
     pub r: usize,
-    /// How many of them have a write on disk before it is acknowledged.
+    /// The number of replicas that must make a write durable before it is acknowledged.
     pub w: usize,
 }
 
-/// Quorums that there cannot be.
+/// An impossible quorum configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misfit {
     /// More replicas than nodes.
@@ -21,10 +21,10 @@ pub enum Misfit {
     TooManyReplicas {
         /// N.
         n: usize,
-        /// How many nodes there are.
+        /// The number of nodes.
         nodes: usize,
     },
-    /// More answers than replicas.
+    /// A quorum is larger than the number of replicas.
     #[error(
         "{name}={needed} replicas cannot respond when a key has only n={n}; choose a smaller {name}, or a \
          greater n"
@@ -37,26 +37,26 @@ pub enum Misfit {
         /// N.
         n: usize,
     },
-    /// All nodes hold every key.
+    /// Hinted handoff is enabled, but every node is a replica of every key.
     #[error("hinted hand-off needs nodes that do not hold the key, and here all {0} do; choose a smaller n")]
     NobodyToHandTo(usize),
 }
 
 impl Quorums {
-    /// Whether each read meets the latest write.
+    /// Whether every read quorum intersects every write quorum.
     #[must_use]
     pub fn overlap(self) -> bool {
         self.r + self.w > self.n
     }
 
-    /// Of so many nodes, how many must be there so that enough replicas of every key are.
+    /// How many of `nodes` nodes must be available for every key to have `needed` available replicas.
     #[must_use]
     pub fn nodes_for(self, needed: usize, nodes: usize) -> usize {
         nodes - (self.n - needed)
     }
 }
 
-/// The nodes in a circle. A key lives on the N that follow its place.
+/// The ring of nodes. A key's replicas are the N consecutive nodes from its position.
 #[derive(Clone, Debug)]
 pub(crate) struct Ring {
     nodes: Vec<NodeId>,
@@ -77,7 +77,7 @@ impl Ring {
         &self.nodes
     }
 
-    /// All nodes from the place of the key on: its replicas first.
+    /// The preference list of `key`: all nodes in ring order, starting with its replicas.
     fn around(&self, key: u64) -> impl Iterator<Item = NodeId> + '_ {
         let place = (key % self.nodes.len() as u64) as usize;
         self.nodes
@@ -93,7 +93,7 @@ impl Ring {
         self.around(key).take(self.replicas).collect()
     }
 
-    /// The nodes that do not, in the order in which they stand in for those that do.
+    /// The nodes that are not replicas of `key`, in the order in which they serve as fallbacks.
     pub(crate) fn others(&self, key: u64) -> Vec<NodeId> {
         self.around(key).skip(self.replicas).collect()
     }

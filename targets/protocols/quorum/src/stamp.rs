@@ -5,37 +5,37 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Incarnation, NodeId, Version};
 
-/// A version: of two, the greater one is the later write. No two writes of a key have the same.
+/// A version. The greater one belongs to the later write, and no two writes to a key share one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stamp {
-    /// Greater than that of every write which had returned before this one began.
+    /// Greater than the counter of every write that returned before this one began.
     pub counter: u64,
-    /// The coordinator, which orders writes of one counter.
+    /// The coordinator, which breaks ties between equal counters.
     pub node: NodeId,
-    /// Its life: a node that restarts does not know which counters it had used.
+    /// The coordinator's incarnation, because a restarted node does not know which counters it has used.
     pub life: Incarnation,
 }
 
-/// What clients are told is one number, whose last digits are the node and its life: 60030001 is counter 6, of node 3 in its
-/// first life.
+/// Clients see a version as one integer, whose low digits are the node and its incarnation: 60030001 is counter 6, node
+/// 3, incarnation 1.
 const LIVES: u64 = 10_000;
 const NODES: u64 = 1_000;
 
 impl Stamp {
-    /// The version as clients are told it, in the order of stamps.
+    /// The version that clients see. It preserves the order of stamps.
     #[must_use]
     pub fn version(self) -> Version {
         let writer = u64::from(self.node.0) * LIVES + self.life.0;
         Version(self.counter * NODES * LIVES + writer)
     }
 
-    /// Whether the versions of this writer have room in that number.
+    /// Whether this node ID and incarnation fit in that integer.
     pub(crate) fn has_room(node: NodeId, life: Incarnation) -> bool {
         u64::from(node.0) < NODES && life.0 < LIVES
     }
 }
 
-/// `6@n3`, or `6@n3.2` of its second life.
+/// Formats as `6@n3`, or `6@n3.2` in the node's second incarnation.
 impl fmt::Display for Stamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}@{}", self.counter, self.node)?;
@@ -65,7 +65,7 @@ mod tests {
 
         #[test]
         fn versions_are_ordered_as_stamps_are(a in stamps(), b in stamps(), counter: bool, node: bool) {
-            // Mostly everything differs: so here and there something does not.
+            // Random stamps rarely share a field, so force some to be equal.
             let b = Stamp {
                 counter: if counter { a.counter } else { b.counter },
                 node: if node { a.node } else { b.node },

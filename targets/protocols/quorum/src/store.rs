@@ -1,4 +1,4 @@
-//! The state of a node, and the pieces that all of its parts use.
+//! Node state and shared helpers.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,7 +11,7 @@ use crate::replica::Shelf;
 use crate::ring::{Quorums, Ring};
 use crate::{Mutant, Stamp};
 
-/// A node of a store without a leader, without its input and output.
+/// A node of the leaderless store, as a state machine without I/O.
 #[derive(Debug)]
 pub struct Quorum {
     pub(crate) id: NodeId,
@@ -20,17 +20,18 @@ pub struct Quorum {
     pub(crate) quorums: Quorums,
     pub(crate) ring: Ring,
     pub(crate) now: Time,
-    /// When requests that wait are looked after.
+    /// When to next check pending requests for retransmission and timeout.
     pub(crate) next_sweep: Time,
 
-    /// What it holds.
+    /// The replica's storage.
     pub(crate) shelf: Shelf,
-    /// The requests of its clients, by their number.
+    /// The pending requests of local clients, by request number.
     pub(crate) requests: BTreeMap<u64, Request>,
-    /// The last counter that it drew for each key in this life. Its write may have reached nobody who is asked next time.
+    /// The last counter that this incarnation issued for each key. The next query phase may miss that write, and must
+    /// not reuse its counter.
     pub(crate) drawn: BTreeMap<u64, u64>,
 
-    /// What it has to say to itself: it is a replica like the others.
+    /// Messages to this node itself, which is also a replica.
     to_itself: VecDeque<Message>,
     pub(crate) out: Ready<Message, Record>,
 }
@@ -43,7 +44,7 @@ impl Quorum {
         );
         let nodes = setup.members.len();
         let mut options = setup.options;
-        // A simulated cluster may be smaller than what was drawn for it. In runs this was checked before.
+        // Randomly generated options may exceed the size of a simulated cluster. Real runs validate them beforehand.
         for number in [&mut options.n, &mut options.r, &mut options.w] {
             *number = number.map(|number| number.min(nodes));
         }
@@ -72,7 +73,7 @@ impl Quorum {
         self.options.mutant == Some(mutant)
     }
 
-    /// Sends a message; what is for this node itself is handled with the next outputs.
+    /// Sends a message. Messages to this node are handled when output is next collected.
     pub(crate) fn tell(&mut self, to: NodeId, message: Message) {
         match to == self.id {
             true => self.to_itself.push_back(message),
@@ -105,7 +106,7 @@ impl Quorum {
         }
     }
 
-    /// Hands out what is to be done.
+    /// Takes the buffered output.
     pub(crate) fn take_ready(&mut self) -> Ready<Message, Record> {
         while let Some(message) = self.to_itself.pop_front() {
             self.dispatch(self.id, message);

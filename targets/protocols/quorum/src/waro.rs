@@ -1,4 +1,4 @@
-//! *Write all, read one*: the same store with W = N and R = 1, under a name of its own.
+//! *Write all, read one*: the same store with W = N and R = 1, as a separate system.
 
 use splitbrain_consensus::{
     Inspect, Members, NodeId, Protocol, Ready, RequestId, Setup, Status, Time, Version, Words,
@@ -7,8 +7,8 @@ use splitbrain_consensus::{
 use crate::message::{Message, Record};
 use crate::{Options, Quorum, ReadMode};
 
-/// A node of a store that writes to all replicas and reads from one. It takes [`Options::write_all_read_one`], and knows one way
-/// to read.
+/// A node of a store that writes to all replicas and reads from one. It takes [`Options::write_all_read_one`], and
+/// supports only [`ReadMode::One`].
 #[derive(Debug)]
 pub struct Waro(Quorum);
 

@@ -1,4 +1,4 @@
-//! How stores without a leader are staged. A write of the register 7 is `7=2`.
+//! The test adapter for the quorum stores. `7=2` writes 2 to register 7.
 
 use std::error::Error;
 

@@ -1,5 +1,5 @@
-//! Tests of the core from outside: golden scripts that read as storyboards, on a [`splitbrain_stage::Stage`] whose clocks, network and disks
-//! stand still until they are told to move.
+//! Black-box tests of the core. Golden scripts run in a [`splitbrain_stage::Stage`] whose clocks, network and disks
+//! advance only on command.
 
 mod cluster;
 mod golden;

@@ -1,5 +1,5 @@
-//! Whole clusters under the simulator. What clients saw is judged here by versions alone; the harness runs the same seeds with the
-//! checker, which does not trust them.
+//! Clusters in the simulator. These tests check histories by their versions alone. The harness runs the same seeds with
+//! the checker, which does not trust versions.
 
 use std::collections::BTreeMap;
 
@@ -12,11 +12,11 @@ use splitbrain_stage::simulation::{assert_detected, cases};
 const THREADS: usize = 15;
 const KEYS: u64 = 3;
 
-/// A request that was answered.
+/// A completed operation.
 #[derive(Clone, Copy, Debug)]
 struct Op {
     key: u64,
-    /// None of a write.
+    /// `None` for a write.
     mode: Option<ReadMode>,
     value: Option<i64>,
     version: u64,
@@ -31,7 +31,7 @@ struct Recorder {
     ops: Vec<u64>,
     open: Vec<(u64, Option<i64>, u64)>,
     answered: Vec<Op>,
-    /// Counts events, so that no two are at one moment.
+    /// A logical clock, so that no two events are simultaneous.
     now: u64,
 }
 
@@ -99,8 +99,8 @@ impl Clients<ReadMode> for Recorder {
     }
 }
 
-/// An op of `after` that shows an older version than one of `before` which had returned when it began; a write must have a
-/// greater one.
+/// Finds an `after` operation with an older version than a `before` operation that returned before it began. For a
+/// write, an equal version is a violation too.
 fn behind(before: impl Fn(&Op) -> bool, after: impl Fn(&Op) -> bool, ops: &[Op]) -> Option<Op> {
     let mut returned: Vec<&Op> = ops.iter().filter(|op| before(op)).collect();
     let mut begun: Vec<&Op> = ops.iter().filter(|op| after(op)).collect();
@@ -121,7 +121,7 @@ fn behind(before: impl Fn(&Op) -> bool, after: impl Fn(&Op) -> bool, ops: &[Op])
     None
 }
 
-/// What is wrong with the answers, if anything.
+/// The first consistency violation in the history, if any.
 fn broken(ops: &[Op], waro: bool) -> Option<String> {
     let mut values = BTreeMap::new();
     for op in ops {
@@ -145,7 +145,7 @@ fn broken(ops: &[Op], waro: bool) -> Option<String> {
     checks.find_map(|(claim, found)| Some(format!("not {claim}: {:?}", found?)))
 }
 
-/// What went wrong in a run, if anything did, and how many requests were answered.
+/// Returns the run's violation, if any, and the number of completed operations.
 fn run<P>(seed: u64, nodes: u16, options: Options, modes: &[ReadMode]) -> (Option<String>, usize)
 where
     P: Simulated<ReadMode = ReadMode, Options = Options>,
@@ -168,7 +168,7 @@ where
 
 const MODES: [ReadMode; 3] = [ReadMode::Atomic, ReadMode::Quorum, ReadMode::One];
 
-/// Majorities of all nodes, majorities of three, or one of three for reads and all for writes.
+/// Chooses majorities of all nodes, majorities of three replicas, or R = 1 and W = 3.
 fn options(seed: u64, mutant: Option<Mutant>) -> Options {
     let reads_one = seed % 4 == 3;
     Options {
@@ -223,7 +223,7 @@ fn every_planted_bug_is_caught() {
     });
 }
 
-/// It trades the promise for answers; it must not lose a write for good, nor stop serving.
+/// Hinted handoff trades consistency for availability, but must not lose a write permanently or stop serving.
 #[test]
 fn hinted_hand_off_serves_everybody_again() {
     for seed in 0..cases(8) {
