@@ -1,4 +1,4 @@
-//! The state of a node, and what coordinators and participants share.
+//! Node state, and helpers shared by the coordinator and participant roles.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,62 +13,62 @@ use crate::options::Options;
 use crate::participant::{Ended, Taken};
 use crate::store::Store;
 
-/// A node that commits atomically in two phases, or in three: the number is `PHASES`.
+/// A node that runs two-phase or three-phase commit, according to `PHASES`.
 #[derive(Debug)]
 pub struct AtomicCommit<const PHASES: u8> {
     pub(crate) id: NodeId,
     pub(crate) incarnation: Incarnation,
     pub(crate) options: Options,
-    /// Among whom the objects are spread. They never change.
+    /// The members, across which objects are partitioned. They never change.
     pub(crate) members: Vec<NodeId>,
     pub(crate) now: Time,
 
-    /// The requests of this node's clients whose transactions gave way, and when each is tried again.
+    /// Local clients' requests that aborted on a lock conflict, with their retry times.
     pub(crate) later: Vec<(Time, Asked)>,
     /// The transactions that this node coordinates and has not decided.
     pub(crate) open: BTreeMap<TxnId, Open>,
-    /// The commits that it decided and that some participant may not know.
+    /// The commit decisions that some participant has not acknowledged.
     pub(crate) untold: BTreeMap<TxnId, Untold>,
-    /// The last transaction that it began.
+    /// The sequence number of the last transaction that this node began.
     pub(crate) seq: u64,
-    /// The logical time, by which transactions have their ages.
+    /// The Lamport clock that timestamps transactions for wait-die.
     pub(crate) time: u64,
 
     pub(crate) store: Store,
     pub(crate) locks: Locks,
-    /// The transactions that this node takes part in, and of which it does not know how they ended.
+    /// The transactions in which this node participates and whose outcome it does not know.
     pub(crate) taken: BTreeMap<TxnId, Taken>,
-    /// How others ended, for as long as somebody may ask. That is for ever for the few of an earlier life of their coordinator that it did
-    /// not live to see the end of.
+    /// The outcomes of finished transactions, kept while another node may ask for them. Those that were unfinished when
+    /// their coordinator crashed are kept forever.
     pub(crate) ended: BTreeMap<TxnId, Ended>,
-    /// For each life of a coordinator, before which transaction all have ended everywhere.
+    /// For each coordinator incarnation, the transaction before which all have finished everywhere.
     pub(crate) ended_before: BTreeMap<(NodeId, Incarnation), TxnId>,
 
-    /// What this node has yet to do for itself.
+    /// The queue of local tasks.
     pub(crate) tasks: VecDeque<Task>,
-    /// The same, once everything up to a position is on disk.
+    /// Tasks deferred until a log position is durable.
     pub(crate) held: VecDeque<(u64, Task)>,
     pub(crate) persisted: u64,
     pub(crate) records_since_checkpoint: u64,
     pub(crate) out: Ready<Message, Record>,
 }
 
-/// Something that a node does for itself, one after the other, so that nothing calls itself.
+/// A local task. Tasks are queued to avoid recursion.
 #[derive(Debug)]
 pub(crate) enum Task {
-    /// Takes a message that it sent to itself.
+    /// Handles a message that this node sent to itself.
     Receive(Message),
-    /// Tells everybody of a commit: the decision is on disk.
+    /// Announces a commit whose decision record is durable.
     Announce(TxnId),
-    /// Looks whether a transaction has all its locks now.
+    /// Checks whether a transaction now holds all its locks.
     TryLocks(TxnId),
 }
 
 impl<const PHASES: u8> AtomicCommit<PHASES> {
-    /// Whether there is a phase between the votes and the decision.
+    /// Whether there is a pre-commit phase between the votes and the decision.
     pub(crate) const HAS_PRE_COMMIT: bool = PHASES == 3;
 
-    /// Whether this bug is planted.
+    /// Whether this mutant is enabled.
     pub(crate) fn is(&self, mutant: Mutant) -> bool {
         self.options.mutant == Some(mutant)
     }
@@ -86,7 +86,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// Sends a message that vouches for what was written down so far, once that is on disk.
+    /// Sends a message once all records written so far are durable.
     pub(crate) fn send_after(&mut self, to: NodeId, message: Message) {
         match to == self.id {
             true => self.after_disk(Task::Receive(message)),
@@ -94,7 +94,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// Does something once all that was written down so far is on disk.
+    /// Runs a task once all records written so far are durable.
     pub(crate) fn after_disk(&mut self, task: Task) {
         let position = self.out.position + u64::from(!self.out.records.is_empty());
         match position <= self.persisted {
@@ -103,7 +103,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// Does all that this node has to do for itself.
+    /// Runs the queued tasks until none is left.
     pub(crate) fn settle(&mut self) {
         while let Some(task) = self.tasks.pop_front() {
             match task {
@@ -143,7 +143,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
     }
 }
 
-/// The transactions before this one that its coordinator began in the same life.
+/// The entries for transactions that precede `end` in the same coordinator incarnation.
 pub(crate) fn before<V>(map: &BTreeMap<TxnId, V>, end: TxnId) -> impl Iterator<Item = (&TxnId, &V)> {
     map.range(TxnId { seq: 0, ..end }..end)
 }

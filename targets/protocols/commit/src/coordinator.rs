@@ -1,4 +1,5 @@
-//! The coordinator: the node that a client asks. It gathers the votes, decides, and tells all participants until they know.
+//! The coordinator: the node that receives a client's request. It collects the votes, decides, and retransmits a commit
+//! decision until every participant acknowledges it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,53 +12,53 @@ use crate::message::{Age, Message, Prepare, Record, TxnId, Vote};
 use crate::mutants::Mutant;
 use crate::part::Part;
 
-/// How often the wait before another attempt is doubled at most.
+/// The maximum number of times that the retry backoff doubles.
 const DOUBLINGS_MAX: u32 = 5;
 
-/// What a client asks for, through all attempts.
+/// A client request, which may take several attempts.
 #[derive(Clone, Debug)]
 pub(crate) struct Asked {
     pub(crate) id: RequestId,
     pub(crate) whole: Part,
     pub(crate) has_locks: bool,
-    /// When the votes must have come.
+    /// The deadline for collecting the votes.
     pub(crate) until: Time,
-    /// That of the first attempt.
+    /// The timestamp of the first attempt.
     pub(crate) age: Option<Age>,
     pub(crate) attempts: u32,
 }
 
-/// A transaction without a decision.
+/// The coordinator's state for an undecided transaction.
 #[derive(Debug)]
 pub(crate) struct Open {
     participants: Vec<NodeId>,
-    /// Who is to be answered when it is committed, as soon as all votes are there. Nobody is where a participant decides for a coordinator
-    /// that is gone.
+    /// The response to send on commit, set once all votes are in. It is `None` if a participant has taken over from a
+    /// failed coordinator.
     client: Option<Client>,
     phase: Phase,
-    /// When what has no answer is sent again.
+    /// When to retransmit unanswered messages.
     repeat_at: Time,
 }
 
 #[derive(Debug)]
 enum Phase {
-    /// Some votes are missing.
+    /// Waiting for votes.
     Voting {
         asked: Asked,
         parts: BTreeMap<NodeId, Part>,
         answers: BTreeMap<NodeId, Answer>,
     },
-    /// All have said yes, and some may not know it. Only in 3PC.
+    /// All participants voted yes, and some have not acknowledged the pre-commit. Only in 3PC.
     PreCommitting {
         silent: BTreeSet<NodeId>,
-        /// When those that are silent are taken to be gone.
+        /// When unresponsive participants are presumed to have failed.
         until: Time,
     },
-    /// The decision is on its way to the disk.
+    /// Waiting for the decision record to become durable.
     Committing,
 }
 
-/// Who is to be answered, and what.
+/// A pending response to a client.
 #[derive(Debug)]
 struct Client {
     request: RequestId,
@@ -65,7 +66,7 @@ struct Client {
     served_by: NodeId,
 }
 
-/// A commit of which not all participants are known to know.
+/// A commit decision that not all participants have acknowledged.
 #[derive(Debug)]
 pub(crate) struct Untold {
     pub(crate) silent: BTreeSet<NodeId>,
@@ -73,7 +74,7 @@ pub(crate) struct Untold {
 }
 
 impl<const PHASES: u8> AtomicCommit<PHASES> {
-    /// A client of this node asks for something.
+    /// Starts a transaction for a local client.
     pub(crate) fn ask_for(&mut self, id: RequestId, whole: Part, has_locks: bool) {
         self.begin(Asked {
             id,
@@ -85,7 +86,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         });
     }
 
-    /// Begins a transaction, or another attempt at it.
+    /// Begins an attempt at a transaction.
     fn begin(&mut self, mut asked: Asked) {
         let parts = asked.whole.by_home(&self.members);
         if parts.is_empty() {
@@ -118,7 +119,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// Sends again what a transaction has no answer to.
+    /// Sends the current phase's message to the participants that have not responded.
     fn repeat(&mut self, id: TxnId) {
         let next = self.own(self.seq + 1);
         let open = before(&self.open, next).next().map(|(id, _)| *id);
@@ -193,7 +194,8 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// Aborts a transaction that has not all votes, and tells all but the one that knows. Nobody can have committed it.
+    /// Aborts a transaction in the voting phase, when no participant can have committed it. Notifies all participants
+    /// except `knows`.
     fn abort(&mut self, id: TxnId, knows: Option<NodeId>) -> Option<Asked> {
         let Open {
             participants, phase, ..
@@ -232,7 +234,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             request: asked.id,
             answer: asked.whole.answer(&self.members, answers),
             served_by: match participants[..] {
-                // It was read there, and nowhere else.
+                // A single participant served the read.
                 [only] if asked.whole.is_read() => only,
                 _ => self.id,
             },
@@ -240,8 +242,8 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         if !asked.whole.is_read() {
             return self.all_are_for_it(id, participants, Some(client));
         }
-        // Nothing is to be redone, so how it ends does not matter: an abort costs nothing, and gives the locks back as well. Who had
-        // only this to do has given them back already.
+        // A read-only transaction has nothing to redo, so its outcome is irrelevant. An abort releases the locks and
+        // needs no logging. A sole participant has already released them.
         if asked.has_locks && participants.len() > 1 {
             self.send_all(participants, &Message::Abort { id });
         }
@@ -252,7 +254,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         self.answer(client.request, &client.answer, client.served_by);
     }
 
-    /// Every participant has voted yes: lets them know in 3PC, and else decides.
+    /// Continues after unanimous yes votes: sends the pre-commit in 3PC, and decides in 2PC.
     fn all_are_for_it(&mut self, id: TxnId, participants: Vec<NodeId>, client: Option<Client>) {
         let phase = match Self::HAS_PRE_COMMIT {
             true => Phase::PreCommitting {
@@ -274,7 +276,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// Takes the place of a coordinator that is gone, for a transaction that some participant knows all to be for.
+    /// Takes over from a failed coordinator, for a transaction that some participant has pre-committed.
     pub(crate) fn take_over(&mut self, id: TxnId, participants: Vec<NodeId>) {
         self.all_are_for_it(id, participants, None);
     }
@@ -292,7 +294,8 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// A participant says that others have aborted the transaction meanwhile. What became of it elsewhere nobody knows.
+    /// Handles a report that the transaction was aborted during pre-commit. Its outcome at other participants is
+    /// unknown.
     pub(crate) fn give_in(&mut self, id: TxnId) {
         let may_give_in = |open: &Open| matches!(open.phase, Phase::PreCommitting { .. });
         if !self.open.get(&id).is_some_and(may_give_in) {
@@ -306,7 +309,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// Decides to commit. That is so once it is on disk.
+    /// Decides to commit. The commit point is when the decision record becomes durable.
     fn decide(&mut self, id: TxnId) {
         let answers_at_once = self.is(Mutant::AnswerBeforeDecision);
         let Some(open) = self.open.get_mut(&id) else {
@@ -321,7 +324,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         self.after_disk(Task::Announce(id));
     }
 
-    /// The decision is on disk: now it may be told.
+    /// Announces a durable commit decision to the client and the participants.
     pub(crate) fn announce(&mut self, id: TxnId) {
         let Some(open) = self.open.remove(&id) else { return };
         if let Some(client) = open.client {
@@ -346,7 +349,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// The decisions that are written down, or on their way to it.
+    /// The decision records that a checkpoint must retain, whether durable or pending.
     pub(crate) fn decisions(&self) -> impl Iterator<Item = Record> {
         let decided = self.open.iter().filter_map(|(id, open)| match open.phase {
             Phase::Committing => Some((*id, open.participants.clone())),
@@ -359,7 +362,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             .map(|(id, participants)| Record::Decided { id, participants })
     }
 
-    /// Does what is due for the transactions that this node coordinates.
+    /// Runs the coordinator's timers.
     pub(crate) fn coordinate(&mut self) {
         let now = self.now;
         let due = self.later.extract_if(.., |(at, _)| *at <= now);
@@ -375,7 +378,8 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
                         self.refuse(asked.id, Refusal::Unavailable);
                     }
                 }
-                // Who is silent is taken to be dead, as 3PC has it, and will ask when it is back.
+                // 3PC presumes that an unresponsive participant has failed. It will ask for the decision when it
+                // recovers.
                 Phase::PreCommitting { until, .. } if *until <= now => self.decide(id),
                 _ => self.repeat(id),
             }
@@ -394,7 +398,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// When [`Self::coordinate`] has something to do.
+    /// The next deadline of [`Self::coordinate`].
     pub(crate) fn coordinates_next(&self) -> Option<Time> {
         let later = self.later.iter().map(|(at, _)| *at);
         let open = self.open.values().filter_map(Open::deadline);

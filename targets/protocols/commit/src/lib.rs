@@ -1,35 +1,54 @@
-//! Atomic commitment: a transaction over objects that live on several nodes takes effect on all of them, or on none.
+//! Atomic commitment with two-phase commit (2PC) and three-phase commit (3PC): a transaction that spans several nodes
+//! takes effect on all of them or on none.
 //!
-//! Jim Gray, *Notes on data base operating systems* (1978), for two phases; Dale Skeen, *Nonblocking commit protocols* (SIGMOD 1981), for
-//! three; and Philip Bernstein, Vassos Hadzilacos and Nathan Goodman, *Concurrency control and recovery in database systems* (1987), chapter
-//! 7, for both.
+//! See Jim Gray, *Notes on data base operating systems* (1978) for 2PC; Dale Skeen, *Nonblocking commit protocols*
+//! (SIGMOD 1981) for 3PC; and Philip Bernstein, Vassos Hadzilacos and Nathan Goodman, *Concurrency control and recovery
+//! in database systems* (1987), chapter 7, for both.
 //!
-//! Nothing is replicated here: every object has one home, by the hash of its name. The node that a client asks *coordinates* the
-//! transaction; the homes of its objects are the *participants*.
+//! # Roles
 //!
-//! **In two phases** ([`TwoPhase`]) the coordinator asks all participants for their vote. Each locks its objects, writes a redo record, and
-//! says yes; from then on it is *in doubt*, and can neither commit nor abort by itself. When all have said yes, the coordinator writes the
-//! commit down, and tells the client and the participants. That is atomic whatever fails. But if the coordinator dies between the phases, its
-//! participants keep their locks until it is back.
+//! Objects are partitioned by the hash of their name, and are not replicated. The node that stores an object is its
+//! *home*. The node that receives a client's request is the transaction's *coordinator*, and the homes of its objects
+//! are the *participants*.
 //!
-//! **In three phases** ([`ThreePhase`]) the coordinator first lets all participants know that everybody has said yes, and commits then. If it
-//! is silent, the others can decide without it, by what they know. That is atomic as long as who is silent is dead. Where messages are lost
-//! or late, the two sides may decide differently, and it is not atomic at all.
+//! # Two-phase commit ([`TwoPhase`])
 //!
-//! What papers leave open, or where this differs from them:
-//! - a transaction is asked for at once, with all its steps, so that the request to vote is also the request to do the work;
-//! - locks are strict two-phase locks. What waits in a circle is prevented by ages (`locks.rs`), and who gives way is tried again;
-//! - abort is presumed: it is not written down at the coordinator, and nobody acknowledges it;
-//! - a transaction that only reads ends with the votes. Over several participants it is written down all the same: whoever restarts must
-//!   still hold its locks, or the transaction would see half of another;
-//! - nobody is elected to lead the termination of 3PC, see `termination.rs`.
+//! 1. **Voting.** The coordinator sends `Prepare` to each participant, which locks its objects, forces a redo record to
+//!    disk and votes. After a yes vote it is *in doubt* (uncertain), and cannot commit or abort unilaterally.
+//! 2. **Decision.** If all vote yes, the coordinator forces a commit record to disk, then responds to the client and
+//!    sends `Commit`. Otherwise it sends `Abort`.
 //!
-//! What is left out: transactions whose steps depend on what they read, deadlock detection, replicated coordinators or participants (so an
-//! object is gone for as long as its home is down), and moving objects when members change.
+//! 2PC is atomic under any crash or network failure, but it is *blocking*: if the coordinator fails between the phases,
+//! the participants hold their locks until it recovers.
 //!
-//! The layout: `part.rs` spreads a transaction over its participants; `coordinator.rs`, `participant.rs` and `termination.rs` are the protocol
-//! proper; `locks.rs` and `store.rs` what a participant has; `log.rs` the disk; `commit.rs` the state and what all of them use; `mutants.rs`
-//! the planted bugs.
+//! # Three-phase commit ([`ThreePhase`])
+//!
+//! Before it commits, the coordinator sends `PreCommit` to tell the participants that all voted yes. If the coordinator
+//! then fails, they can decide without it, through the *termination protocol*. 3PC is atomic only if every unresponsive
+//! node has really crashed. With lost or delayed messages, as in a network partition, the two sides may decide
+//! differently.
+//!
+//! # Design choices
+//!
+//! - Transactions are one-shot: a client submits all steps at once, so `Prepare` also carries the work.
+//! - Concurrency control is strict two-phase locking. Wait-die prevents deadlocks, and its victims are retried.
+//! - Abort is presumed: the coordinator does not log it, and participants do not acknowledge it.
+//! - A read-only transaction ends with the votes. If it has several participants they still log it, because one that
+//!   restarts must keep its locks, or the transaction could observe part of another.
+//! - 3PC termination elects no new coordinator; see `termination.rs`.
+//!
+//! These are not implemented: interactive transactions, deadlock detection, rebalancing on membership changes, and
+//! replication of coordinators or participants, so an object is unavailable while its home is down.
+//!
+//! # Modules
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `commit`, `protocol`, [`message`] | Node state, input dispatch, messages and log records |
+//! | `coordinator`, `participant`, `termination` | The two roles and the termination protocols |
+//! | `part`, `reads` | Splitting a transaction among its participants; read modes |
+//! | `locks`, `store`, `log` | The lock manager, committed state, and logging and recovery |
+//! | `options`, `mutants` | Configuration and deliberate bugs |
 
 mod commit;
 mod coordinator;

@@ -1,24 +1,24 @@
-//! The locks of one participant. Whoever comes takes its place in the line of every item that it wants, at once, and has its locks when
-//! nobody stands before it with whom it cannot share. So at one participant nobody ever waits in a circle.
+//! A participant's lock manager. A transaction joins the FIFO queues of all its items atomically, and holds its locks
+//! once no conflicting request is ahead of it. So there are no deadlocks within one participant.
 //!
-//! Between participants they may. What is done about it is `wait-die` (Rosenkrantz, Stearns and Lewis 1978): a transaction that may hold
-//! locks elsewhere waits only for younger ones of that kind. In a circle each would be older than the next.
+//! Wait-die (Rosenkrantz, Stearns and Lewis 1978) prevents distributed deadlocks: a transaction that may hold locks
+//! elsewhere waits only for younger such transactions. A cycle would require each to be older than the next.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::message::TxnId;
 use crate::part::{Item, Wants};
 
-/// Who holds and who awaits what.
+/// The lock table.
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
-    /// Those who want an item, in the order in which they came.
+    /// The transactions that hold or await each item, in arrival order.
     lines: BTreeMap<Item, Vec<TxnId>>,
     wants: BTreeMap<TxnId, Wants>,
 }
 
 impl Locks {
-    /// A transaction joins the lines.
+    /// Enqueues a transaction's lock requests.
     pub(crate) fn join(&mut self, id: TxnId, wants: Wants) {
         for item in wants.keys() {
             self.lines.entry(item.clone()).or_default().push(id);
@@ -26,12 +26,12 @@ impl Locks {
         self.wants.insert(id, wants);
     }
 
-    /// Whether it has all its locks.
+    /// Whether the transaction holds all its locks.
     pub(crate) fn has_all(&self, id: TxnId) -> bool {
         self.blockers(id).next().is_none()
     }
 
-    /// All that it waits for, directly or through others.
+    /// The transactions that it waits for, directly or transitively.
     pub(crate) fn waits_for(&self, id: TxnId) -> BTreeSet<TxnId> {
         let (mut found, mut next) = (BTreeSet::new(), vec![id]);
         while let Some(id) = next.pop() {
@@ -40,7 +40,7 @@ impl Locks {
         found
     }
 
-    /// Those before it in a line that cannot share the item with it.
+    /// The transactions with conflicting requests ahead of it in a queue.
     fn blockers(&self, id: TxnId) -> impl Iterator<Item = TxnId> {
         let wants = self.wants.get(&id).into_iter().flatten();
         wants.flat_map(move |(item, alone)| {
@@ -50,7 +50,7 @@ impl Locks {
         })
     }
 
-    /// It leaves the lines, if it is in any. Returns those that stood behind it.
+    /// Releases the transaction's locks and requests, if any. Returns the transactions that were queued behind it.
     pub(crate) fn leave(&mut self, id: TxnId) -> Vec<TxnId> {
         let mut behind = Vec::new();
         for item in self.wants.remove(&id).into_iter().flatten().map(|(item, _)| item) {

@@ -1,6 +1,6 @@
-//! What is written down, and what is made of it after a restart.
+//! Logging, checkpoints and recovery.
 //!
-//! Nothing of an undecided transaction ever reaches the objects. So there is nothing to undo: to abort is to forget the redo record.
+//! An undecided transaction never modifies the store, so there is no undo. An abort discards the redo record.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,14 +17,14 @@ use crate::store::Store;
 use crate::termination::Doubt;
 
 impl<const PHASES: u8> AtomicCommit<PHASES> {
-    /// Writes something down. Where it `is_forced`, what waits for it waits until it is synced.
+    /// Appends a log record. A forced record is synced before any message or task that waits for it.
     pub(crate) fn write(&mut self, record: Record, is_forced: bool) {
         self.out.records.push(record);
         self.out.sync |= is_forced;
         self.records_since_checkpoint += 1;
     }
 
-    /// Replaces the log by what still matters of it, now and then.
+    /// Periodically replaces the log with a checkpoint and the records that are still needed.
     pub(crate) fn checkpoint_if_due(&mut self) {
         if self.records_since_checkpoint < self.options.checkpoint_records {
             return;
@@ -49,9 +49,9 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         (self.out.records, self.out.replace_log, self.out.sync) = (records, true, true);
     }
 
-    /// Begins a life with what was written down in earlier ones.
+    /// Recovers a node from its log.
     pub(crate) fn restore(setup: Setup<Options>, records: Vec<Record>, now: Time) -> Self {
-        // A new node writes its members down before anything else.
+        // A new node starts with a checkpoint, to persist its members.
         let records_since_checkpoint = match records.is_empty() {
             true => setup.options.checkpoint_records,
             false => records.len() as u64,
@@ -147,8 +147,8 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         self.taken.insert(id, taken);
     }
 
-    /// Takes up what is in doubt, with its locks. Of its own transactions a coordinator of 2PC knows that they were aborted if it has not
-    /// written down a commit.
+    /// Reacquires the locks of in-doubt transactions. In 2PC, first aborts the transactions that this node coordinated
+    /// and that have no commit record.
     fn take_up(&mut self) {
         let is_aborted =
             |id: &TxnId| id.node == self.id && !Self::HAS_PRE_COMMIT && !self.untold.contains_key(id);

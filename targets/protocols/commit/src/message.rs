@@ -1,4 +1,4 @@
-//! What nodes say to each other, and what they write down.
+//! Protocol messages and durable log records.
 
 use std::fmt;
 
@@ -8,14 +8,14 @@ use splitbrain_service::Answer;
 
 use crate::part::Part;
 
-/// A transaction. Those of one coordinator are ordered as they began.
+/// A transaction ID. The IDs of one coordinator are ordered by start time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TxnId {
-    /// The node that coordinates it.
+    /// The coordinator.
     pub node: NodeId,
-    /// The life of that node.
+    /// The coordinator's incarnation.
     pub incarnation: Incarnation,
-    /// Counts up within that life.
+    /// A sequence number within that incarnation.
     pub seq: u64,
 }
 
@@ -25,164 +25,165 @@ impl fmt::Display for TxnId {
     }
 }
 
-/// How old a transaction is: the smaller, the older. No two are equally old. One that is tried again keeps its age.
+/// A transaction's unique wait-die timestamp. Smaller is older, and a retry keeps its timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Age {
-    /// A logical time (Lamport 1978), not that of a clock.
+    /// A logical time (Lamport 1978).
     pub time: u64,
     /// The first attempt.
     pub first: TxnId,
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// The coordinator asks for a vote.
     Prepare(Prepare),
     /// A participant votes.
     Vote {
-        /// On which transaction.
+        /// The transaction.
         id: TxnId,
         /// Its vote.
         vote: Vote,
     },
-    /// The phase between, of 3PC: all have voted yes.
+    /// The pre-commit phase of 3PC: all participants voted yes.
     PreCommit {
-        /// Of which transaction.
+        /// The transaction.
         id: TxnId,
     },
-    /// The participant has taken note of that.
+    /// Acknowledges a pre-commit.
     PreCommitted {
-        /// Of which transaction.
+        /// The transaction.
         id: TxnId,
     },
     /// The transaction is committed.
     Commit {
-        /// Which.
+        /// The transaction.
         id: TxnId,
     },
-    /// The participant has committed, and nobody need tell it again.
+    /// Acknowledges a commit, which stops its retransmission.
     Committed {
-        /// What.
+        /// The transaction.
         id: TxnId,
     },
-    /// The transaction is aborted. Nobody acknowledges that.
+    /// The transaction is aborted. Aborts are not acknowledged.
     Abort {
-        /// Which.
+        /// The transaction.
         id: TxnId,
     },
-    /// A participant in doubt asks what became of the transaction.
+    /// A decision request from an in-doubt participant.
     Ask {
-        /// Which.
+        /// The transaction.
         id: TxnId,
     },
-    /// The answer to that.
+    /// The response to a decision request.
     Told {
-        /// Which transaction.
+        /// The transaction.
         id: TxnId,
-        /// Where the sender stands.
+        /// The transaction's state at the sender.
         standing: Standing,
     },
 }
 
-/// What a participant is to vote on.
+/// A vote request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prepare {
     /// The transaction.
     pub id: TxnId,
-    /// Its age, by which it waits for locks or gives way.
+    /// Its wait-die timestamp.
     pub age: Age,
-    /// Every transaction before this one that the coordinator has begun in this life has ended everywhere.
+    /// All earlier transactions of this coordinator incarnation have finished everywhere.
     pub ended_before: TxnId,
-    /// All who vote.
+    /// All participants.
     pub participants: Vec<NodeId>,
-    /// What it does at this one.
+    /// The receiver's part of the transaction.
     pub part: Part,
-    /// Whether it takes locks. Only a read may do without: it then sees what was committed last.
+    /// Whether it takes locks. Only a read may omit them, and then sees the last committed state.
     pub has_locks: bool,
 }
 
 /// A vote.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Vote {
-    /// The participant can commit, whatever happens to it. The transaction will have this answer.
+    /// The participant is prepared to commit, even after a crash. Carries the result of its part.
     Yes(Answer),
-    /// The transaction cannot have an effect here, as this answer says: a cas found another value, for instance.
+    /// The transaction cannot take effect here. The result says why, such as a compare-and-set mismatch.
     No(Answer),
-    /// A lock is held for too old a transaction: try again later.
+    /// Wait-die aborted the transaction because of a conflict with an older one. It can be retried.
     Busy,
 }
 
-/// Where a node stands with a transaction.
+/// The state of a transaction at a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Standing {
-    /// It coordinates the transaction, and has not decided yet.
+    /// The node is its coordinator and has not decided yet.
     Deciding,
-    /// It has voted yes, and knows no more.
+    /// The node voted yes and does not know the decision.
     Uncertain,
-    /// It knows that all have voted yes.
+    /// The node knows that all participants voted yes.
     PreCommitted,
-    /// It knows that the transaction is committed.
+    /// The transaction is committed.
     Committed,
-    /// It knows that the transaction is aborted, or has just seen to it.
+    /// The transaction is aborted, possibly in response to this request.
     Aborted,
-    /// It coordinated the transaction in an earlier life, and knows nothing of it any more. Only in 3PC: in 2PC that means an abort.
+    /// An earlier incarnation of the node coordinated the transaction, and there is no record of it. Only in 3PC; 2PC
+    /// presumes an abort.
     Forgotten,
 }
 
-/// What is written down.
+/// A durable log record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// All that matters of the past, in place of everything before it.
+    /// A checkpoint, which replaces all earlier records.
     Checkpoint(Checkpoint),
     /// The redo record of a participant, before it votes yes.
     Prepared(Prepared),
     /// A participant knows that all have voted yes.
     PreCommitted(TxnId),
-    /// What became of a transaction at a participant.
+    /// The outcome of a transaction at a participant.
     Ended {
         /// The transaction.
         id: TxnId,
         /// Whether it was committed.
         is_committed: bool,
     },
-    /// The decision to commit, before anybody is told.
+    /// The coordinator's commit decision, logged before it is announced.
     Decided {
         /// The transaction.
         id: TxnId,
-        /// Who must hear of it.
+        /// The participants to notify.
         participants: Vec<NodeId>,
     },
-    /// All participants have heard of that decision.
+    /// All participants have acknowledged the decision.
     Acknowledged(TxnId),
 }
 
-/// What a participant needs to commit, after a restart too.
+/// A redo record: what a participant needs to commit, even after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prepared {
     /// The transaction.
     pub id: TxnId,
-    /// Its age.
+    /// Its wait-die timestamp.
     pub age: Age,
-    /// All who vote.
+    /// All participants.
     pub participants: Vec<NodeId>,
-    /// What it does here. The locks follow from that.
+    /// This participant's part, which also determines its locks.
     pub part: Part,
-    /// The version of what it changes here.
+    /// The version of its writes at this participant.
     pub version: Version,
 }
 
-/// What a node knew at some moment, but for what has a record of its own.
+/// A node's state, except for what has separate records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
-    /// The members, by which objects have their homes.
+    /// The members, which determine each object's home.
     pub members: Vec<NodeId>,
     /// The objects, encoded.
     pub state: Vec<u8>,
-    /// The last version that was given out.
+    /// The last version assigned.
     pub version: Version,
-    /// For each life of a coordinator, before which transaction all have ended everywhere.
+    /// For each coordinator incarnation, the transaction before which all have finished everywhere.
     pub ended_before: Vec<TxnId>,
-    /// What became of later ones, and whether they were committed.
+    /// Later finished transactions, and whether each committed.
     pub ended: Vec<(TxnId, bool)>,
 }

@@ -1,30 +1,30 @@
-//! The planted bugs. Each breaks one rule that atomic commitment rests on, and is chosen at run time. A harness that misses one of them
-//! would miss the same mistake in a real system.
+//! Mutants: deliberate bugs, selected at run time, that each break one rule of atomic commitment. A harness that misses
+//! one would miss the same bug in a real system.
 
 use splitbrain_consensus::{Planted, describe_mutants};
 
-/// A planted bug.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
     /// A participant votes yes before its redo record is on disk.
     VoteBeforeRedo,
-    /// A participant in doubt that hears nothing aborts.
+    /// An in-doubt participant aborts on timeout.
     AbortInDoubt,
-    /// A coordinator that restarts does not know what it had decided.
+    /// A coordinator loses its decisions on restart.
     DecisionForgotten,
-    /// A participant gives its locks back when it has voted.
+    /// A participant releases its locks when it votes.
     EarlyRelease,
-    /// The coordinator counts the votes, and does not read them.
+    /// The coordinator counts no votes as yes votes.
     CommitDespiteNo,
-    /// The client is told before the decision is on disk.
+    /// The coordinator responds to the client before the decision is durable.
     AnswerBeforeDecision,
-    /// A participant that restarts knows of what it is in doubt, and does not lock it again.
+    /// A restarted participant does not reacquire the locks of in-doubt transactions.
     LocksForgotten,
-    /// A participant that restarts in doubt decides with whoever answers, as if it had been there all the time.
+    /// A participant that restarts in doubt decides with whichever nodes respond, as if it had never failed.
     RejoinsTooSoon,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::VoteBeforeRedo,

@@ -1,26 +1,27 @@
-//! The settings of a node.
+//! Node configuration.
 
 use splitbrain_consensus::options::{self, OptionError, Setting};
 
 use crate::mutants::Mutant;
 
-/// Times, limits, and the planted bug. Times are in microseconds of the node's own clock.
+/// Timeouts, limits and the mutant. Times are in microseconds on the node's own clock.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// How long a coordinator tries to get all votes, from when the client asked. Then it aborts, and says so.
+    /// How long after the client's request a coordinator waits for all votes before it aborts.
     pub patience_us: u64,
-    /// How long another node may be silent before it is taken to be gone. In 2PC a participant in doubt then asks others. In 3PC it
-    /// decides with them, so that this must be more than a message and its answer ever take, with a sync of the disk between.
+    /// The failure detection timeout. In 2PC an in-doubt participant then asks other nodes for the decision. In 3PC it
+    /// decides with them, so this must exceed the longest round trip, including a disk sync.
     pub silence_us: u64,
-    /// How long a message waits for its answer before it is sent again.
+    /// The retransmission interval.
     pub repeat_after_us: u64,
-    /// How long a transaction that gave way to an older one waits before it tries again; each time twice as long, up to 32 times.
+    /// The initial backoff before retrying a transaction that wait-die aborted. It doubles with each attempt, up to a
+    /// factor of 32.
     pub retry_after_us: u64,
-    /// By how much a node's clock may run fast, in parts per million. The lease of a lock lasts longer by that.
+    /// How fast a node's clock may run, in parts per million. Lock leases are extended by that much.
     pub clock_drift_bound_ppm: u64,
-    /// After so many records the log is replaced by a checkpoint.
+    /// The number of log records between checkpoints.
     pub checkpoint_records: u64,
-    /// The planted bug, if any.
+    /// The enabled mutant, if any.
     pub mutant: Option<Mutant>,
 }
 

@@ -1,4 +1,4 @@
-//! What a transaction does, as a whole and at each of its participants: every object has one home.
+//! Splits a transaction among its participants. Every object has exactly one home.
 
 use std::collections::BTreeMap;
 
@@ -7,32 +7,32 @@ use splitbrain_consensus::NodeId;
 use splitbrain_service::objects::{Content, Object, Step};
 use splitbrain_service::{Answer, Command, Query};
 
-/// What a client asks for, or the part of it that one participant has to do.
+/// A transaction, or one participant's part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Part {
-    /// Something is to change.
+    /// A command, which may write.
     Command(Command),
-    /// Something is to be read.
+    /// A read-only query.
     Query(Query),
 }
 
-/// Something that can be locked.
+/// A lockable item.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Item {
     Register(u64),
     Object(Object),
 }
 
-/// The items that a transaction locks, and whether each for itself alone.
+/// The items that a transaction locks, each with whether the lock is exclusive.
 pub(crate) type Wants = BTreeMap<Item, bool>;
 
 impl Part {
-    /// Whether it changes nothing.
+    /// Whether it is read-only.
     pub(crate) fn is_read(&self) -> bool {
         matches!(self, Self::Query(_))
     }
 
-    /// Its steps, where it is not about one register.
+    /// Its steps, or the key as `Err` if it is an operation on one register.
     fn steps(&self) -> Result<&[Step], u64> {
         match self {
             Self::Command(Command::Write { key, .. } | Command::Cas { key, .. })
@@ -41,7 +41,7 @@ impl Part {
         }
     }
 
-    /// What each participant has to do. Nobody has, where there are no steps.
+    /// Each participant's part. A transaction without steps has no participants.
     pub(crate) fn by_home(&self, members: &[NodeId]) -> BTreeMap<NodeId, Self> {
         let steps = match self.steps() {
             Err(key) => return BTreeMap::from([(home_of_register(key, members), self.clone())]),
@@ -62,7 +62,7 @@ impl Part {
             .collect()
     }
 
-    /// The answer to the whole, out of those of the participants.
+    /// Combines the participants' results into the result of the transaction.
     pub(crate) fn answer(&self, members: &[NodeId], mut answers: BTreeMap<NodeId, Answer>) -> Answer {
         if answers.len() == 1
             && let Some((_, answer)) = answers.pop_first()
@@ -84,7 +84,7 @@ impl Part {
         Answer::Steps(self.steps().unwrap_or_default().iter().map(content).collect())
     }
 
-    /// What it locks.
+    /// The locks that it needs.
     pub(crate) fn wants(&self) -> Wants {
         let steps = match self.steps() {
             Err(key) => return Wants::from([(Item::Register(key), !self.is_read())]),
@@ -106,11 +106,11 @@ fn home_of(object: &Object, members: &[NodeId]) -> NodeId {
     home(object.kind as u8, object.key.as_bytes(), members)
 }
 
-/// The member on which an object of this kind and key lives: by its hash (FNV-1a), which must never change.
+/// The home of an object, by the FNV-1a hash of its kind and key. The hash function must never change.
 fn home(kind: u8, key: &[u8], members: &[NodeId]) -> NodeId {
     let add = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
     let hash = [kind].iter().chain(key).fold(0xcbf2_9ce4_8422_2325, add);
-    // The lowest bits alone would tell only of the lowest bits of each byte.
+    // The low bits of the hash depend only on the low bits of each byte.
     let mixed = hash ^ (hash >> 32);
     members[(mixed % members.len() as u64) as usize]
 }
@@ -150,7 +150,7 @@ mod tests {
         let whole = Part::Query(Query::Steps(steps));
         let parts = whole.by_home(&members());
         assert!(parts.len() > 1);
-        // Each home answers the key itself.
+        // Each home returns the key as the value.
         let answer = |part: Part| {
             let read = |step: &Step| Content::Number(step.object().key.parse().unwrap());
             Answer::Steps(part.steps().unwrap().iter().map(read).collect())

@@ -1,4 +1,4 @@
-//! The participant: the node on which some of the objects of a transaction live. It locks them, votes, and does what is decided.
+//! The participant: a node that stores some of a transaction's objects. It locks them, votes, and applies the decision.
 
 use splitbrain_consensus::{NodeId, Time, Version};
 
@@ -10,36 +10,36 @@ use crate::part::Part;
 use crate::store::takes_effect;
 use crate::termination::Doubt;
 
-/// A transaction that this node takes part in, and of which it does not know how it ended.
+/// A participant's state for a transaction whose outcome it does not know.
 #[derive(Debug)]
 pub(crate) struct Taken {
     pub(crate) age: Age,
     pub(crate) participants: Vec<NodeId>,
     pub(crate) part: Part,
-    /// That of what it changes here.
+    /// The version of its writes at this participant.
     pub(crate) version: Version,
     pub(crate) stage: Stage,
-    /// When it came, and since its vote: when that was.
+    /// When the vote request arrived or, after voting, the time of the vote.
     pub(crate) since: Time,
     pub(crate) doubt: Doubt,
 }
 
-/// How far a participant is.
+/// The state of a participant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// It waits for locks, and has not voted.
+    /// Waiting for locks, and has not voted.
     Waiting,
-    /// It has voted yes.
+    /// Voted yes.
     Uncertain,
-    /// It has voted yes, and knows that all others have. Only in 3PC.
+    /// Voted yes, and knows that all others did. Only in 3PC.
     PreCommitted,
 }
 
-/// How a transaction ended here.
+/// The outcome of a transaction at this node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ended {
     pub(crate) is_committed: bool,
-    /// Whether that is written down. A no need not be, unless others rely on it.
+    /// Whether the outcome is logged. A no vote need not be, unless other nodes rely on it.
     pub(crate) is_written: bool,
 }
 
@@ -102,14 +102,15 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// Whether a transaction may wait: only such as hold locks elsewhere can close a circle, and of these the older waits for the younger.
+    /// The wait-die test. Only distributed transactions can form a cycle, and among them only an older one may wait for
+    /// a younger one.
     fn is_older_than_all_before(&self, id: TxnId, age: Age) -> bool {
         let before = self.locks.waits_for(id).into_iter();
         let mut before = before.filter_map(|other| self.taken.get(&other));
         before.all(|other| !other.is_spread() || age < other.age)
     }
 
-    /// Votes on a transaction that waited, if it has all its locks now.
+    /// Votes on a waiting transaction if it now holds all its locks.
     pub(crate) fn try_locks(&mut self, id: TxnId) {
         let is_waiting = |taken: &Taken| taken.stage == Stage::Waiting;
         if !self.taken.get(&id).is_some_and(is_waiting) || !self.locks.has_all(id) {
@@ -120,7 +121,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             return;
         };
         if now.micros_since(taken.since) > patience_us {
-            // Its coordinator has given up by now. A yes would keep the locks until somebody says so.
+            // The coordinator has timed out by now. A yes vote would hold the locks until the abort is learned.
             return self.say_no(id, Vote::Busy);
         }
         if let Part::Command(command) = &mut taken.part {
@@ -133,7 +134,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             return self.say_no(id, Vote::No(answer));
         }
         if taken.part.is_read() && !taken.is_spread() {
-            // It has all that it wants: nobody need tell this node of its end.
+            // A single-participant read is complete, and needs no decision.
             self.taken.remove(&id);
             self.free(id);
             return self.vote(id, Vote::Yes(answer));
@@ -157,25 +158,25 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// Votes, once all that the vote rests on is on disk: the redo record, and what was read.
+    /// Sends a vote once the redo record and the data that was read are durable.
     fn vote(&mut self, id: TxnId, vote: Vote) {
         self.send_after(id.node, Message::Vote { id, vote });
     }
 
-    /// Votes against a transaction, and is done with it.
+    /// Aborts a transaction locally and votes against it.
     fn say_no(&mut self, id: TxnId, vote: Vote) {
         self.end(id, false);
         self.vote(id, vote);
     }
 
-    /// Ends a transaction here. What is committed takes effect, and its locks are free.
+    /// Finishes a transaction locally: applies it if it committed, and releases its locks.
     pub(crate) fn end(&mut self, id: TxnId, is_committed: bool) {
         let Some(taken) = self.taken.remove(&id) else {
             return;
         };
         let has_voted = taken.has_voted();
         if has_voted {
-            // An abort need not reach the disk by itself: whoever restarts in doubt will hear of it again.
+            // An abort record need not be forced: a participant that restarts in doubt learns the decision again.
             self.write(Record::Ended { id, is_committed }, is_committed);
         }
         if is_committed {
@@ -189,7 +190,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         self.free(id);
     }
 
-    /// Gives locks back, and lets those have them that waited.
+    /// Releases the transaction's locks and wakes the waiters.
     fn free(&mut self, id: TxnId) {
         let next = self.locks.leave(id);
         self.tasks.extend(next.into_iter().map(Task::TryLocks));
@@ -206,7 +207,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         if self.taken.contains_key(&id) {
             self.end(id, false);
         } else if !self.has_ended_everywhere(id) {
-            // It has overtaken what it aborts.
+            // The abort arrived before the vote request.
             self.ended.entry(id).or_insert(Ended {
                 is_committed: false,
                 is_written: false,
@@ -220,10 +221,12 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         end.is_some_and(|end| id < *end)
     }
 
-    /// A coordinator says that its transactions before this one have ended: they were aborted, or every participant has acknowledged the
-    /// commit. So nobody will ask for them, and who is still in doubt has missed an abort.
+    /// Handles a coordinator's notice that its transactions before `end` have finished: each was aborted, or committed
+    /// and acknowledged by every participant. No node will ask about them, and a participant that is still in doubt has
+    /// missed an abort.
     ///
-    /// It says so of its present life only. What became of earlier ones in 3PC, others may have decided.
+    /// The notice covers only the coordinator's current incarnation. In 3PC, other nodes may have decided the
+    /// transactions of earlier ones.
     fn learn_ended(&mut self, end: TxnId) {
         let known = self
             .ended_before
@@ -240,7 +243,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
 }
 
 impl Taken {
-    /// What must survive a restart.
+    /// The redo record.
     pub(crate) fn prepared(&self, id: TxnId) -> Prepared {
         Prepared {
             id,

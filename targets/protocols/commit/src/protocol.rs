@@ -1,4 +1,4 @@
-//! Atomic commitment behind the contract: inputs are dispatched here, and outputs gathered.
+//! The [`Protocol`] implementation, which dispatches inputs and collects outputs.
 
 use splitbrain_consensus::{
     CatchUp, Inspect, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Time, Version, Words,
@@ -11,7 +11,7 @@ use crate::options::Options;
 use crate::part::Part;
 use crate::reads::ReadMode;
 
-/// A node that waits for nothing looks at its clock after so long.
+/// The tick interval of a node with no pending timers.
 const IDLE_US: u64 = 3_600_000_000;
 
 impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
@@ -58,7 +58,7 @@ impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
     }
 
     fn read_result(&mut self, _id: RequestId, _result: Vec<u8>) {
-        // The core has its objects itself, and never asks for one.
+        // The core stores its own objects and never queries the state machine.
     }
 
     fn persisted(&mut self, position: u64) {
@@ -70,10 +70,10 @@ impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
     }
 
     fn snapshot_taken(&mut self, _version: Version, _snapshot: Vec<u8>) {
-        // Checkpoints are the core's own.
+        // The core takes its own checkpoints.
     }
 
-    /// Every object lives on one of the members, so they stay who they are.
+    /// Membership is static, because it determines where objects are stored.
     fn change_members(&mut self, mut members: Vec<NodeId>) -> bool {
         members.sort_unstable();
         members == self.voters()
@@ -87,7 +87,7 @@ impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
         }
     }
 
-    /// There is none.
+    /// There is no leader.
     fn transfer_leadership(&mut self, _to: NodeId) -> bool {
         false
     }
@@ -100,7 +100,7 @@ impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
     }
 
     fn status(&self) -> Status {
-        // Every object has a count of its own: there is no version that nodes could have in common.
+        // Versions are local to each object's home, so nodes have no common version.
         Status {
             role: Role::Peer,
             term: 0,

@@ -1,13 +1,14 @@
-//! The two ways to read, by name.
+//! Read modes.
 
 use serde::{Deserialize, Serialize};
 
 /// How a read is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ReadMode {
-    /// As any transaction: it waits until nobody is changing what it reads, and keeps others from it until it has read all.
+    /// A read-only transaction, which waits for conflicting writers and holds shared locks until it has read
+    /// everything.
     Locked,
-    /// Each object's home tells at once what was committed there last.
+    /// Each object's home immediately returns its last committed value, without locks.
     Committed,
 }
 

@@ -1,4 +1,4 @@
-//! The objects that live on a node, and what commands would answer.
+//! A node's objects, and dry runs of commands against them.
 
 use std::collections::BTreeSet;
 
@@ -9,29 +9,29 @@ use splitbrain_service::{Answer, Command, Leases, Query, Registers};
 use crate::message::Checkpoint;
 use crate::part::Part;
 
-/// What was committed on this node. Nothing of an undecided transaction is ever in it.
+/// The committed state of this node. It never includes the effects of an undecided transaction.
 #[derive(Debug, Default)]
 pub(crate) struct Store {
     state: Registers,
-    /// The last version that was given out.
+    /// The last version assigned.
     version: Version,
     leases: Leases,
 }
 
 impl Store {
-    /// A version that is greater than all before, also those of transactions that were aborted.
+    /// Assigns a version greater than all earlier ones, including those of aborted transactions.
     pub(crate) fn next_version(&mut self) -> Version {
         self.version.0 += 1;
         self.version
     }
 
-    /// This version was given out before a restart.
+    /// Records that `version` was assigned before a restart.
     pub(crate) fn has_given(&mut self, version: Version) {
         self.version = self.version.max(version);
     }
 
-    /// Lets a command that would acquire a lock know whether the lease of its holder has ended: this node, on which the lock lives,
-    /// tells that by its own clock, which may run fast by so many parts per million.
+    /// Annotates a command that acquires a lock object with whether the holder's lease has expired. The lock's home
+    /// judges that by its own clock, which may run fast by `drift_ppm`.
     pub(crate) fn complete(&mut self, command: &mut Command, now: Time, drift_ppm: u64) {
         let longer = |lease_ms: u64| lease_ms.saturating_add(lease_ms.saturating_mul(drift_ppm) / 1_000_000);
         if let Command::Steps(steps) = command {
@@ -44,7 +44,7 @@ impl Store {
         }
     }
 
-    /// What a part of a transaction answers, at this version if it changes something. Nothing changes yet.
+    /// Computes the result of a part, with `version` for its writes, without changing the store.
     pub(crate) fn foretell(&self, version: Version, part: &Part) -> Answer {
         match part {
             Part::Query(query) => self.state.answer(query.clone()),
@@ -79,7 +79,7 @@ impl Store {
         }
     }
 
-    /// Carries out what was committed.
+    /// Applies a committed part.
     pub(crate) fn commit(&mut self, version: Version, part: Part) {
         if let Part::Command(command) = part {
             self.state.execute(version, command);
@@ -91,10 +91,10 @@ impl Store {
         (self.state.snapshot(), self.version)
     }
 
-    /// What a checkpoint says.
+    /// Restores the store from a checkpoint.
     ///
     /// # Panics
-    /// If its state is none that [`Self::snapshot`] gave: the host reads back what was written, or nothing.
+    /// If its state did not come from [`Self::snapshot`]. The host returns records intact or not at all.
     pub(crate) fn restored(checkpoint: &Checkpoint) -> Self {
         let mut state = Registers::new();
         state
@@ -108,7 +108,7 @@ impl Store {
     }
 }
 
-/// Whether a command with this answer has an effect.
+/// Whether a command with this result takes effect.
 pub(crate) fn takes_effect(answer: &Answer) -> bool {
     match answer {
         Answer::Value { .. } | Answer::Written { .. } | Answer::Swapped { .. } | Answer::Steps(_) => true,

@@ -1,14 +1,16 @@
-//! What a participant does that has voted yes and hears no more.
+//! The termination protocols, which a participant runs when it has voted yes and receives no decision.
 //!
-//! It first asks the coordinator, and if that is silent everybody (cooperative termination). Whoever knows the decision tells it, and
-//! whoever has not voted yet aborts, which settles it. In 2PC there may be nobody who can help: all have voted yes, and only the coordinator
-//! knows what came of it. Then they are *blocked*, with all that they have locked.
+//! It first asks the coordinator, and then all participants (cooperative termination). A node that knows the decision
+//! returns it. A participant that has not voted aborts, which decides the transaction. In 2PC, if all voted yes and
+//! only the coordinator knows the decision, the participants are *blocked* and keep their locks.
 //!
-//! In 3PC they decide. Nobody commits before all who live know that everybody has voted yes. So if nobody who answers knows that, nobody
-//! has committed, and they abort; if somebody does, nobody has aborted, and they commit, once all of them know. That is right as long as who
-//! is silent is dead. A partition makes it wrong: the other side may have decided otherwise.
+//! In 3PC they decide. No node commits until all operational participants are pre-committed. So if no respondent is
+//! pre-committed, no node has committed, and they abort. If one is, no node has aborted, and they commit once all are
+//! pre-committed. This is correct only if unresponsive nodes have crashed. In a network partition, the other side may
+//! decide differently.
 //!
-//! Skeen elects somebody who leads this. Here everybody in doubt may: what each finds and does comes to the same as long as messages arrive.
+//! Skeen's protocol elects a new coordinator. Here any in-doubt participant may take that role, and all reach the same
+//! decision as long as messages are delivered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,21 +21,21 @@ use crate::message::{Message, Record, Standing, TxnId};
 use crate::mutants::Mutant;
 use crate::participant::{Ended, Stage, Taken};
 
-/// What a participant has found out about a transaction that it is in doubt of.
+/// A participant's termination state for an in-doubt transaction.
 #[derive(Debug)]
 pub(crate) struct Doubt {
-    /// How often it has asked since it last heard of somebody who will decide.
+    /// The number of decision requests since it last heard from an active coordinator.
     rounds: u32,
-    /// What it was told in this round, by those who do not know the decision either.
+    /// This round's responses from nodes that do not know the decision either.
     told: BTreeMap<NodeId, Standing>,
-    /// When it goes on.
+    /// When to start the next round.
     next: Time,
-    /// Whether it was down in the meantime. Others may have decided without it then.
+    /// Whether this node restarted while in doubt, in which case others may have decided without it.
     was_down: bool,
 }
 
 impl Doubt {
-    /// That of a participant that waits until then before it asks.
+    /// The initial state, with the first decision request due at `next`.
     pub(crate) fn new(next: Time) -> Self {
         Self {
             rounds: 0,
@@ -43,7 +45,7 @@ impl Doubt {
         }
     }
 
-    /// That of one that has just restarted. It asks everybody at once.
+    /// The state after a restart, which asks all nodes immediately.
     pub(crate) fn after_restart(now: Time) -> Self {
         Self {
             rounds: 1,
@@ -52,7 +54,7 @@ impl Doubt {
         }
     }
 
-    /// Somebody is there who will decide.
+    /// Resets the state because a coordinator is active.
     fn begin_anew(&mut self, next: Time) {
         self.rounds = 0;
         self.next = next;
@@ -61,7 +63,7 @@ impl Doubt {
 }
 
 impl Taken {
-    /// All others who have a part in the transaction.
+    /// The coordinator and the participants, except for this node.
     fn others(&self, id: TxnId, me: NodeId) -> BTreeSet<NodeId> {
         let all = self.participants.iter().copied().chain([id.node]);
         all.filter(|node| *node != me).collect()
@@ -69,7 +71,7 @@ impl Taken {
 }
 
 impl<const PHASES: u8> AtomicCommit<PHASES> {
-    /// Goes on with all transactions of which nothing was heard for too long.
+    /// Runs the termination protocol for the in-doubt transactions that have timed out.
     pub(crate) fn wonder(&mut self) {
         let now = self.now;
         let is_due = |taken: &Taken| taken.has_voted() && taken.doubt.next <= now;
@@ -83,20 +85,20 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    /// When [`Self::wonder`] has something to do.
+    /// The next deadline of [`Self::wonder`].
     pub(crate) fn wonders_next(&self) -> Option<Time> {
         let taken = self.taken.values().filter(|taken| taken.has_voted());
         taken.map(|taken| taken.doubt.next).min()
     }
 
-    /// For how long the oldest transaction that is in doubt here has been so.
+    /// The longest time that any transaction has currently been in doubt here.
     pub(crate) fn longest_doubt_us(&self) -> u64 {
         let voted = self.taken.values().filter(|taken| taken.has_voted());
         let lasting = voted.map(|taken| self.now.micros_since(taken.since));
         lasting.max().unwrap_or(0)
     }
 
-    /// Asks the coordinator, or everybody if that did not help.
+    /// Sends a decision request: first to the coordinator, and in later rounds to all nodes involved.
     fn ask(&mut self, id: TxnId) {
         let (me, next) = (self.id, self.now.plus_micros(self.options.silence_us));
         let Some(taken) = self.taken.get_mut(&id) else {
@@ -112,7 +114,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         self.send_all(asked, &Message::Ask { id });
     }
 
-    /// Decides with those who have answered, where everybody was asked and had the time to. Returns whether that could be done.
+    /// Applies the 3PC termination rule once a round to all nodes has timed out. Returns whether it could decide.
     fn conclude(&mut self, id: TxnId) -> bool {
         let rejoins_too_soon = self.is(Mutant::RejoinsTooSoon);
         let next = self.now.plus_micros(2 * self.options.silence_us);
@@ -121,7 +123,8 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         };
         let others = taken.others(id, self.id);
         let told = &taken.doubt.told;
-        // Who was down does not know what the others did meanwhile. If all are there, one of them would.
+        // A restarted node may have missed a decision. It may decide only if all others responded, since one of them
+        // would know.
         let may_decide = !taken.doubt.was_down || told.len() == others.len() || rejoins_too_soon;
         if taken.doubt.rounds < 2 || !may_decide {
             return false;
@@ -157,7 +160,8 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         self.send_after(from, Message::Told { id, standing });
     }
 
-    /// Where this node stands with a transaction. If it has not voted, it aborts: others may rely on that from now on, so it is written down.
+    /// The transaction's state at this node. If the node has not voted, it aborts, and logs that because others may now
+    /// rely on it.
     fn standing(&mut self, id: TxnId) -> Standing {
         if self.untold.contains_key(&id) {
             return Standing::Committed;
@@ -176,7 +180,8 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             return Standing::Committed;
         }
         if ended.is_none() && id.node == self.id {
-            // Presumed abort: a coordinator without a record of a commit has made none. In 3PC others may have, after its death.
+            // Presumed abort: a coordinator without a commit record did not commit. In 3PC, others may have committed
+            // after it crashed.
             return match Self::HAS_PRE_COMMIT && id.incarnation != self.incarnation {
                 true => Standing::Forgotten,
                 false => Standing::Aborted,

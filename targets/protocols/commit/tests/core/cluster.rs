@@ -1,4 +1,4 @@
-//! A cluster whose clock and network stand still until they are told to move. Disks sync at once.
+//! A test cluster whose clock and network advance only on command. Disks sync immediately.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,21 +8,21 @@ use splitbrain_consensus::{Effect, Incarnation, NodeId, Protocol, Refusal, Reque
 use splitbrain_service::objects::{Content, Kind, Object, Step};
 use splitbrain_service::{Answer, Command, Query};
 
-/// What a script can let happen to a cluster of either protocol.
+/// The script operations on a 2PC or 3PC cluster.
 pub(crate) trait Stage {
-    /// A client of the node asks for these writes in one transaction.
+    /// Submits these writes as one transaction.
     fn write(&mut self, node: NodeId, writes: &[(String, i64)]);
-    /// A client of the node asks for what these keys hold.
+    /// Submits a read of these keys.
     fn read(&mut self, node: NodeId, keys: &[String], mode: ReadMode);
-    /// So many milliseconds pass.
+    /// Runs for `ms` milliseconds.
     fn run(&mut self, ms: u64);
-    /// Messages of this kind are lost from now on; none, if there is no kind.
+    /// Drops all messages of this kind from now on. `None` stops dropping messages.
     fn lose(&mut self, kind: Option<&str>);
-    /// Nothing passes between these nodes and the others.
+    /// Partitions these nodes from the others.
     fn cut_off(&mut self, nodes: &[NodeId]);
     fn crash(&mut self, node: NodeId);
     fn start(&mut self, node: NodeId);
-    /// What happened since this was last asked.
+    /// Takes the trace recorded since the last call.
     fn take_story(&mut self) -> String;
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct Cluster<const PHASES: u8> {
     story: Vec<String>,
 }
 
-/// How long a message takes.
+/// The message latency.
 const STEP_MS: u64 = 5;
 
 impl<const PHASES: u8> Cluster<PHASES> {
@@ -115,7 +115,7 @@ impl<const PHASES: u8> Cluster<PHASES> {
         });
     }
 
-    /// Delivers what was on its way when this began.
+    /// Delivers the messages that are in flight now.
     fn deliver(&mut self) {
         for (from, to, message) in std::mem::take(&mut self.on_their_way) {
             let (kind, text) = describe(&message);
@@ -226,7 +226,7 @@ fn answered(answer: &Answer) -> String {
     contents.iter().map(content).collect::<Vec<_>>().join(" ")
 }
 
-/// The kind of a message, and all of it in words.
+/// The kind of a message, and its text for the trace.
 fn describe(message: &Message) -> (&'static str, String) {
     let of = |kind: &'static str, id: &TxnId| (kind, format!("{kind} {}", txn(id)));
     match message {
@@ -256,7 +256,7 @@ fn describe(message: &Message) -> (&'static str, String) {
     }
 }
 
-/// Its coordinator, and the how manieth of it: `n1#2`.
+/// Formats a transaction as its coordinator and sequence number: `n1#2`.
 fn txn(id: &TxnId) -> String {
     format!("{}#{}", id.node, id.seq)
 }

@@ -1,5 +1,5 @@
-//! Golden scripts: storyboards of a cluster, in `tests/scripts`, named after the situations in the literature. To see what a change of the
-//! core changes, run them with `UPDATE_GOLDENFILES=1` and read the difference.
+//! Golden scripts in `tests/scripts`, named after scenarios in the literature. To see the effect of a change to the
+//! core, run them with `UPDATE_GOLDENFILES=1` and read the diff.
 
 use std::error::Error;
 use std::path::Path;
@@ -10,45 +10,45 @@ use splitbrain_stage::{Node, scripts};
 
 use crate::cluster::{Cluster, Stage};
 
-/// Something that a script lets happen.
+/// A script command.
 #[derive(goldenscript::Command)]
 enum Command {
-    /// Starts a new cluster of three nodes that commits in so many phases.
+    /// Starts a new three-node cluster that commits in `count` phases.
     Phases {
         count: u8,
         #[arg(key)]
         mutant: Option<Mutant>,
     },
-    /// A client of the node asks for these writes in one transaction.
+    /// Submits these writes as one transaction.
     Write {
         node: Node,
         #[arg(key, many)]
         writes: Vec<(String, String)>,
     },
-    /// A client of the node asks for what these keys hold.
+    /// Submits a read of these keys.
     Read {
         node: Node,
         keys: Vec<String>,
         #[arg(key)]
         mode: Option<String>,
     },
-    /// So many milliseconds pass.
+    /// Runs for this many milliseconds.
     Run(u64),
-    /// Messages of this kind are lost from now on.
+    /// Drops all messages of this kind from now on.
     Lose(String),
-    /// No more messages are.
+    /// Stops dropping messages.
     LoseNone,
-    /// Cuts these nodes off from the others.
+    /// Partitions these nodes from the others.
     Partition(Vec<Node>),
     /// Heals all links.
     Heal,
-    /// The node loses its memory.
+    /// Crashes a node.
     Crash(Node),
     /// Starts a node that crashed.
     Start(Node),
 }
 
-/// The cluster of one script.
+/// Runs one golden script.
 #[derive(Default)]
 struct Storyboard {
     stage: Option<Box<dyn Stage>>,

@@ -1,5 +1,5 @@
-//! Tests of the core from outside: golden scripts that read as storyboards, and the names that users give. The scripts drive whole cores
-//! through the contract, on a [`cluster`] whose clock and network stand still until they are told to move.
+//! Black-box tests of the core: golden scripts and user-facing names. The scripts drive complete cores through the
+//! `Protocol` trait, in a [`cluster`] whose clock and network advance only on command.
 
 mod cluster;
 mod golden;

@@ -1,8 +1,8 @@
-//! Atomic commitment under the simulator.
+//! Atomic commitment in the simulator, with a bank workload.
 //!
-//! Each client has an account, and moves one coin at a time to it from accounts that all share. Now and then it reads all accounts by locks.
-//! The coins add up to none at every moment, as long as each transaction happens wholly or not at all; and a client finds on its account all
-//! that was acknowledged, none that was refused, and perhaps what was neither.
+//! Each client transfers one coin at a time from shared accounts to its own, and occasionally reads all accounts with
+//! locks. If transactions are atomic, the balances always sum to zero. A client's balance includes every acknowledged
+//! transfer, no refused one, and possibly those with an unknown outcome.
 
 use splitbrain_commit::{AtomicCommit, Mutant, Options, ReadMode};
 use splitbrain_consensus::Refusal;
@@ -16,7 +16,7 @@ use splitbrain_stage::simulation::{assert_detected, cases};
 const CLIENTS: usize = 12;
 /// The accounts from which coins are taken.
 const SHARED: usize = 4;
-/// One of so many ops reads.
+/// One in this many operations is a read.
 const READS_ONE_IN: u64 = 3;
 
 #[derive(Clone, Copy, Default)]
@@ -31,7 +31,7 @@ struct Customer {
 struct Bank {
     customers: [Customer; CLIENTS],
     reads: u64,
-    /// The first thing that cannot be.
+    /// The first violation.
     broken: Option<String>,
 }
 
