@@ -1,4 +1,4 @@
-//! The state of a node, and the way of an update: to the disk first, and only then into the data, to the client and to other nodes.
+//! Node state and the write path. An update is persisted before it is applied, acknowledged or gossiped.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,7 +13,7 @@ use crate::mutants::Mutant;
 use crate::options::Options;
 use crate::replica::Replica;
 
-/// A node without its input and output.
+/// A gossip node, as a state machine without I/O.
 #[derive(Debug)]
 pub struct Gossip {
     pub(crate) id: NodeId,
@@ -25,37 +25,37 @@ pub struct Gossip {
     /// When the next digest is due.
     pub(crate) digest_due: Time,
 
-    /// What is on disk, merged.
+    /// The merged state of the durable updates.
     pub(crate) replica: Replica,
-    /// The updates that are on disk, or were overtaken by such.
+    /// The updates that are durable, or superseded by durable ones.
     pub(crate) known: Known,
-    /// The same with those on their way to the disk.
+    /// `known`, plus the updates that are not yet durable.
     pub(crate) taken: Known,
-    /// The latest logical time that this node has given or heard of.
+    /// The Lamport clock: the latest time that this node has issued or received.
     pub(crate) clock: u64,
-    /// What this node has added to each counter, with what is on its way to the disk.
+    /// This node's contribution to each counter, including updates that are not yet durable.
     pub(crate) counted: BTreeMap<String, i64>,
-    /// How many ids this life has given out.
+    /// The number of IDs that this incarnation has generated.
     pub(crate) ids: u64,
 
-    /// What was taken since the host last asked what to do.
+    /// The records accepted since the host last collected output.
     batch: Batch,
-    /// Batches on their way to the disk, by position.
+    /// Batches that are being persisted, with their log positions.
     on_their_way: VecDeque<(u64, Batch)>,
-    /// How many records the log holds.
+    /// The number of records in the log.
     logged: usize,
     out: Ready<Message, Record>,
 }
 
-/// Records that go to the disk together, and what waits for them.
+/// Records that are persisted together, and the actions that wait for them.
 #[derive(Debug, Default)]
 struct Batch {
     records: Vec<Record>,
-    /// The updates among them that are told on, each with who told it; this node for those of its clients.
+    /// The updates to spread as rumors, each with its sender, which is this node for local writes.
     rumours: Vec<(NodeId, Update)>,
-    /// The answers to the clients whose writes they are.
+    /// The responses to the clients whose writes these are.
     answers: Vec<(RequestId, Answer)>,
-    /// Who has more to tell.
+    /// A peer that has more updates to send.
     ask: Option<NodeId>,
 }
 
@@ -68,7 +68,7 @@ impl Gossip {
             members: setup.members,
             rng: ChaCha8Rng::seed_from_u64(setup.seed),
             now,
-            // It may have missed much.
+            // Start anti-entropy at once, since the node may have missed many updates.
             digest_due: now,
             replica: Replica::new(mutant),
             known: Known::default(),
@@ -94,13 +94,13 @@ impl Gossip {
         node
     }
 
-    /// What this node holds, and shows.
+    /// This node's data.
     #[must_use]
     pub fn replica(&self) -> &Replica {
         &self.replica
     }
 
-    /// The updates that this node claims to know.
+    /// The updates that this node's digest lists.
     #[must_use]
     pub fn known(&self) -> &Known {
         &self.known
@@ -119,7 +119,7 @@ impl Gossip {
             .collect()
     }
 
-    /// A number below `bound`, which is not 0.
+    /// A random number below `bound`, which must not be 0.
     pub(crate) fn draw(&mut self, bound: u64) -> u64 {
         self.rng.next_u64() % bound
     }
@@ -128,7 +128,7 @@ impl Gossip {
         self.out.messages.push((to, message));
     }
 
-    /// Answers a client of this node.
+    /// Responds to a local client.
     pub(crate) fn answer(&mut self, id: RequestId, answer: &Answer) {
         self.out.effects.push(Effect::Answer {
             id,
@@ -142,13 +142,13 @@ impl Gossip {
         self.out.effects.push(effect);
     }
 
-    /// A moment of logical time that no write has, and that is later than all that this node knows of.
+    /// A unique timestamp, later than all that this node has seen.
     pub(crate) fn next_stamp(&mut self) -> Stamp {
         self.clock += 1;
         Stamp::new(self.clock, self.id)
     }
 
-    /// Makes an update out of what a client asks for, and answers when it is on disk.
+    /// Creates an update for a client's write, and responds once it is durable.
     pub(crate) fn change(&mut self, id: RequestId, change: Change, answer: Answer) {
         let dot = Dot {
             origin: self.id,
@@ -158,7 +158,7 @@ impl Gossip {
         self.batch.answers.push((id, answer));
     }
 
-    /// Takes an update that is new here, from whoever tells it.
+    /// Adds an update to the current batch, unless it is already known.
     pub(crate) fn take(&mut self, from: NodeId, update: Update, is_rumour: bool) {
         if self.taken.has(update.dot) {
             return;
@@ -175,7 +175,7 @@ impl Gossip {
         self.batch.records.push(record);
     }
 
-    /// Takes note that all of this is known, now that what was missing is taken.
+    /// Records that all updates in `known` are covered, once the missing ones have been accepted.
     pub(crate) fn take_known(&mut self, known: Known) {
         if !known.beyond(&self.taken).is_empty() {
             self.taken.join(&known);
@@ -183,12 +183,12 @@ impl Gossip {
         }
     }
 
-    /// Tells `peer` a digest when what it has just told is on disk: it has more.
+    /// Sends `peer` another digest once the current batch is durable, to fetch its remaining updates.
     pub(crate) fn ask_again(&mut self, peer: NodeId) {
         self.batch.ask = Some(peer);
     }
 
-    /// The logical clock goes on from the latest time that it hears of.
+    /// Advances the Lamport clock to the record's timestamp.
     fn hear_of(&mut self, record: &Record) {
         if let Record::Update(Update { dot, change }) = record
             && let Change::Write { stamp, .. } = change
@@ -198,7 +198,7 @@ impl Gossip {
         }
     }
 
-    /// A record is on disk.
+    /// Applies a durable record.
     fn apply(&mut self, record: Record) {
         match record {
             Record::Known(known) => self.known.join(&known),
@@ -212,7 +212,7 @@ impl Gossip {
         }
     }
 
-    /// Everything up to `position` is on disk.
+    /// Applies, acknowledges and gossips the batches that are durable up to `position`.
     pub(crate) fn apply_persisted(&mut self, position: u64) {
         while let Some((_, batch)) = self.on_their_way.pop_front_if(|(at, _)| *at <= position) {
             batch.records.into_iter().for_each(|record| self.apply(record));
@@ -226,7 +226,7 @@ impl Gossip {
         }
     }
 
-    /// What the host is to do, with all that was taken since.
+    /// Takes the buffered output, including the current batch.
     pub(crate) fn take_ready(&mut self) -> Ready<Message, Record> {
         if !self.batch.records.is_empty() {
             self.write_batch();
@@ -242,7 +242,8 @@ impl Gossip {
         self.logged += batch.records.len();
         self.out.records.clone_from(&batch.records);
         self.on_their_way.push_back((self.out.position, batch));
-        // Most of it was overtaken: rewriting then costs no more than was written since the last time.
+        // Compact when most records are superseded, so that the cost is amortized over the writes since the last
+        // compaction.
         if self.logged > self.options.rewrite_after_records + 2 * self.replica.len() {
             self.rewrite_log();
         }
@@ -251,7 +252,7 @@ impl Gossip {
         }
     }
 
-    /// Leaves out of the log what was overtaken.
+    /// Compacts the log by dropping superseded updates.
     fn rewrite_log(&mut self) {
         let mut current: Vec<Update> = self.replica.all_current().collect();
         if self.is(Mutant::RewriteLosesElement) {
@@ -262,7 +263,7 @@ impl Gossip {
         }
         let mut records: Vec<Record> = current.into_iter().map(Record::Update).collect();
         records.push(Record::Known(self.known.clone()));
-        // What is on its way would be gone with the old log.
+        // Keep the records that are not yet durable, which replacing the log would otherwise lose.
         let unapplied = self.on_their_way.iter().flat_map(|(_, batch)| &batch.records);
         records.extend(unapplied.cloned());
         self.logged = records.len();

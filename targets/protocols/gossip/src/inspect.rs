@@ -1,5 +1,5 @@
-//! What the simulator's invariants see: who the members are. There is neither a log nor a leader that they could say anything of, so
-//! the simulator judges by what clients saw.
+//! The simulator's invariant checks see only the members. There is no log or leader to inspect, so correctness is
+//! checked from the clients' history.
 
 use splitbrain_consensus::{Inspect, NodeId, Words};
 

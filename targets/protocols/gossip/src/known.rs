@@ -1,5 +1,5 @@
-//! Which updates are known: for each node ranges of numbers. Mostly that is one range from 1 on; where a rumour was lost there is a gap
-//! until anti-entropy fills it.
+//! Digests: the set of known updates, as ranges of sequence numbers per origin. There is usually one range starting at
+//! 1. A lost rumor leaves a gap until anti-entropy fills it.
 
 use std::collections::BTreeMap;
 
@@ -8,24 +8,24 @@ use splitbrain_consensus::NodeId;
 
 use crate::message::Dot;
 
-/// Numbers without a gap, the first and the last included.
+/// An inclusive range of sequence numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Range {
-    /// The least.
+    /// The first number.
     pub first: u64,
-    /// The greatest.
+    /// The last number.
     pub last: u64,
 }
 
-/// A set of updates, by their names.
+/// A set of update IDs (dots).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Known(
-    /// Ascending, with a gap between any two ranges of a node.
+    /// Each origin's ranges, ascending and neither overlapping nor adjacent.
     BTreeMap<NodeId, Vec<Range>>,
 );
 
 impl Known {
-    /// Whether this update is among them.
+    /// Whether the set contains this update.
     #[must_use]
     pub fn has(&self, dot: Dot) -> bool {
         let ranges = self.of(dot.origin);
@@ -39,13 +39,13 @@ impl Known {
         cover(self.0.entry(dot.origin).or_default(), Range { first, last });
     }
 
-    /// Adds all updates up to this one of its node, as if there were no gaps. Only a planted bug does so.
+    /// Adds this update and all earlier ones from its origin, ignoring gaps. Only a mutant uses it.
     pub(crate) fn add_all_up_to(&mut self, dot: Dot) {
         let (first, last) = (1, dot.number);
         cover(self.0.entry(dot.origin).or_default(), Range { first, last });
     }
 
-    /// Adds all that `other` has.
+    /// Adds all updates in `other`.
     pub fn join(&mut self, other: &Self) {
         for (origin, ranges) in &other.0 {
             let ours = self.0.entry(*origin).or_default();
@@ -53,13 +53,13 @@ impl Known {
         }
     }
 
-    /// The number of the node's last update among them; 0 if there is none.
+    /// The highest sequence number from `origin`, or 0 if there is none.
     #[must_use]
     pub fn last(&self, origin: NodeId) -> u64 {
         self.of(origin).last().map_or(0, |range| range.last)
     }
 
-    /// What `other` lacks, in the order of the names.
+    /// The updates that `other` lacks, in dot order.
     #[must_use]
     pub fn beyond(&self, other: &Self) -> Vec<(NodeId, Range)> {
         let mut beyond = Vec::new();
@@ -84,7 +84,7 @@ impl Known {
         beyond
     }
 
-    /// Those whose names do not come after `dot`.
+    /// The subset up to and including `dot`, in dot order.
     #[must_use]
     pub fn until(&self, dot: Dot) -> Self {
         let mut known = self.clone();
@@ -104,13 +104,13 @@ impl Known {
         self.0.get(&origin).map_or(&[], Vec::as_slice)
     }
 
-    /// The nodes that made any of them.
+    /// The origins of the updates.
     pub fn origins(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.0.keys().copied()
     }
 }
 
-/// Adds a range. Those that it touches become one with it.
+/// Adds a range, coalescing it with overlapping and adjacent ones.
 fn cover(ranges: &mut Vec<Range>, new: Range) {
     let start = ranges.partition_point(|range| range.last.saturating_add(1) < new.first);
     let end = ranges.partition_point(|range| range.first <= new.last.saturating_add(1));
@@ -130,7 +130,7 @@ mod tests {
 
     use super::*;
 
-    /// Few nodes and numbers, so that they meet.
+    /// Uses few nodes and numbers, so that sets overlap.
     fn dots() -> impl Strategy<Value = BTreeSet<Dot>> {
         let dot = (1..4u16, 1..30u64).prop_map(|(origin, number)| Dot {
             origin: NodeId(origin),
@@ -156,7 +156,7 @@ mod tests {
     proptest! {
         #![proptest_config(splitbrain_stage::simulation::seeded(256))]
 
-        /// The second opinion is a plain set.
+        /// Compares with a plain set as the model.
         #[test]
         fn ranges_say_what_a_set_of_names_says(a in dots(), b in dots(), order in any::<u64>(), at in (1..4u16, 1..30u64)) {
             let (ours, theirs) = (known(&a), known(&b));
@@ -174,7 +174,7 @@ mod tests {
             let mut joined = ours.clone();
             joined.join(&theirs);
             prop_assert_eq!(&joined, &known(&a.union(&b).copied().collect()));
-            // In whatever order they come.
+            // Insertion order does not matter.
             let mut shuffled: Vec<Dot> = a.iter().copied().collect();
             shuffled.sort_by_key(|dot| (dot.number ^ order).wrapping_mul(0x9E37_79B9_7F4A_7C15));
             let mut again = Known::default();

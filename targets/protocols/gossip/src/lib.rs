@@ -1,40 +1,55 @@
-//! Replicas that all take writes. No node leads, and there is no one log: each node answers its clients at once from what it has, and
-//! what it is told spreads to the others.
+//! Leaderless, eventually consistent replication by gossip. Every node serves reads and writes from its local replica,
+//! and updates spread epidemically.
 //!
-//! Alan Demers and others, *Epidemic algorithms for replicated database maintenance* (PODC 1987); Marc Shapiro and others,
-//! *Conflict-free replicated data types* (SSS 2011); Robbert van Renesse and others, *Efficient reconciliation and flow control for
-//! anti-entropy protocols* (LADIS 2008).
+//! See Alan Demers et al., *Epidemic algorithms for replicated database maintenance* (PODC 1987); Marc Shapiro et al.,
+//! *Conflict-free replicated data types* (SSS 2011); and Robbert van Renesse et al., *Efficient reconciliation and flow
+//! control for anti-entropy protocols* (LADIS 2008).
 //!
-//! A write becomes an *update*, which has a number among those of its node. It is written to disk first; then it takes effect there, is
-//! acknowledged, and travels in two ways:
+//! # Protocol
 //!
-//! - as a *rumour*: whoever hears of it for the first time tells a few others, drawn at random, and then never again. That is fast, and
-//!   may well miss somebody;
-//! - by *anti-entropy*: every now and then a node tells another, drawn at random, which updates it knows (a *digest*, a few numbers for
-//!   each node), and is sent those that it lacks, and no others. So nobody is missed for long.
+//! A write creates an *update*, identified by a *dot*: its origin node and a sequence number. The origin persists the
+//! update, then applies and acknowledges it. It spreads in two ways:
 //!
-//! All nodes hold the same as soon as they know the same updates, in whatever order these came, since the data is of kinds that can be
-//! merged: sets that only grow; counters, of which each node keeps what it has added itself; and registers, where the later write wins.
-//! Later is what has the greater timestamp of a logical clock (Lamport 1978). A node that hears of a timestamp goes on from there, so that
-//! what a client had seen is always older than what it writes next.
+//! - **Rumor mongering.** A node that receives an update for the first time forwards it once to a few random peers.
+//!   This is fast but may miss some nodes.
+//! - **Anti-entropy.** Each node periodically sends a random peer a *digest* of the updates that it knows, and receives
+//!   exactly those that it lacks. So every update eventually reaches every node.
 //!
-//! Rules that the code rests on:
-//! - **What a node shows or says to anybody is on its disk.** So no update is taken back by a crash, a restarted node gives no number or
-//!   timestamp twice, and what it shows never goes back.
-//! - **A digest claims an update only if its effect is there**, or if it was overtaken by another, which is there or is missing by its own
-//!   name. Rumours come with gaps, so a digest tells ranges of numbers, not the greatest one.
-//! - **What was overtaken is forgotten.** A register costs one update, a counter one for each node, however often they change; and the log on disk is
-//!   rewritten when most of it was overtaken.
+//! The data types are CRDTs: grow-only sets, counters with one total per node, and last-writer-wins registers.
+//! Registers use Lamport timestamps (Lamport 1978), so a write is ordered after everything that its node has seen.
 //!
-//! What such a store does not promise: that a read is fresh, or that an acknowledged write of a register is ever seen by anybody, where
-//! somebody else wrote to it at the same time. A client sees its own writes only while it stays with its node.
+//! # Guarantees
 //!
-//! What is left out: whatever needs agreement (compare-and-set, queues, locks, transactions) is refused, without an effect. Nothing is ever removed
-//! from a set, so there are no death certificates. The members are fixed. Of the third paper's flow control only the bounded messages are here:
-//! a node that is asked for much sends it piece by piece, but no node slows its clients down. If a disk is lost for good, so is what only its node had.
+//! Nodes that know the same updates have the same state, regardless of delivery order. The code maintains these
+//! invariants:
 //!
-//! The layout: `message.rs` has what is sent and written down; `known.rs` the digests; `replica.rs` the data and how it is merged;
-//! `requests.rs` the clients; `spread.rs` rumours and anti-entropy; `gossip.rs` the state and its way to the disk; `mutants.rs` the planted bugs.
+//! - **A node exposes or sends only durable updates.** So a crash never revokes an update, a restarted node never
+//!   reuses a sequence number or timestamp, and reads at a node are monotonic.
+//! - **A digest lists an update only if it is applied or superseded.** The superseding update is either applied too, or
+//!   missing from the digest. Rumors leave gaps, so a digest lists ranges rather than the highest sequence number.
+//! - **Superseded updates are discarded.** A register retains one update, and a counter one per node. The log is
+//!   compacted when most of it is superseded.
+//!
+//! Reads may be stale. An acknowledged register write may never be observed if there was a concurrent one. A client
+//! reads its own writes only while it stays on one node. If a disk is lost, so are the updates that only its node had.
+//!
+//! # Differences from the papers
+//!
+//! - Operations that need consensus (compare-and-set, queues, locks and transactions) are refused and have no effect.
+//! - Set elements cannot be removed, so there are no death certificates.
+//! - Membership is static.
+//! - The only flow control from van Renesse et al. is the bound on message size. A large difference is sent in chunks,
+//!   but clients are never throttled.
+//!
+//! # Modules
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `gossip`, `protocol`, `requests` | Node state and the write path, input dispatch, client requests |
+//! | [`message`], [`known`] | Messages and log records; digests |
+//! | `replica` | The CRDTs |
+//! | `spread` | Rumor mongering and anti-entropy |
+//! | `options`, `mutants`, `inspect` | Configuration, deliberate bugs, and state for invariant checks |
 
 mod gossip;
 mod inspect;

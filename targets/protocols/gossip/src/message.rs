@@ -1,4 +1,4 @@
-//! What nodes tell each other and write down. The log, rumours and anti-entropy all carry the same updates.
+//! Protocol messages and durable log records. The log, rumors and anti-entropy all carry the same updates.
 
 use std::fmt;
 
@@ -7,12 +7,12 @@ use splitbrain_consensus::{NodeId, Version};
 
 use crate::known::Known;
 
-/// The name of an update: who made it, and which of that node's updates it is, from 1. Written `n1.7`.
+/// An update's ID: its origin node and a sequence number starting at 1. Formatted as `n1.7`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Dot {
     /// The node.
     pub origin: NodeId,
-    /// The number.
+    /// The sequence number.
     pub number: u64,
 }
 
@@ -22,27 +22,27 @@ impl fmt::Display for Dot {
     }
 }
 
-/// A moment of logical time (Lamport 1978): a count, and the node that gave it to a write. No two writes have the same.
+/// A unique Lamport timestamp (Lamport 1978): a counter and the node that issued it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stamp(u64);
 
 impl Stamp {
-    /// So many bits are the node's, and those above the count's.
+    /// The number of low bits that hold the node. The counter is above them.
     const NODE_BITS: u32 = u16::BITS;
 
-    /// The stamp that `node` gives at `time`.
+    /// The timestamp that `node` issues at `time`.
     #[must_use]
     pub fn new(time: u64, node: NodeId) -> Self {
         Self(time << Self::NODE_BITS | u64::from(node.0))
     }
 
-    /// The count.
+    /// The counter.
     #[must_use]
     pub fn time(self) -> u64 {
         self.0 >> Self::NODE_BITS
     }
 
-    /// The same as clients are told it.
+    /// The timestamp as the version that clients see.
     #[must_use]
     pub fn version(self) -> Version {
         Version(self.0)
@@ -54,67 +54,67 @@ impl Stamp {
 pub enum Change {
     /// A register is written.
     Write {
-        /// Which register.
+        /// The register.
         key: u64,
-        /// What it is to hold.
+        /// The new value.
         value: i64,
-        /// When: the latest write wins.
+        /// The timestamp. The latest write wins.
         stamp: Stamp,
     },
-    /// A set has this element.
+    /// An element is added to a set.
     Element {
         /// The set.
         set: String,
         /// The element.
         element: i64,
     },
-    /// The update's node has added so much to a counter by now, in all.
+    /// The origin's total contribution to a counter.
     Count {
         /// The counter.
         counter: String,
-        /// What was added less what was taken away.
+        /// The sum of its increments and decrements.
         total: i64,
     },
 }
 
-/// A change with its name.
+/// A change with its ID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Update {
-    /// The name.
+    /// The ID.
     pub dot: Dot,
     /// The change.
     pub change: Change,
 }
 
-/// What nodes say to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// Updates that the sender has just heard of.
+    /// Updates that the sender has just learned.
     Rumours(Vec<Update>),
-    /// All that the sender knows. Whoever knows more answers by [`News`].
+    /// The updates that the sender knows. A receiver that knows more responds with [`News`].
     Digest(Known),
-    /// What a digest lacked.
+    /// The updates that a digest lacked.
     News(News),
 }
 
-/// The answer to a digest.
+/// The response to a digest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct News {
-    /// Updates that it lacked, in the order of their names, and of these only what nothing has overtaken.
+    /// The updates that the digest lacked, in dot order, except for superseded ones.
     pub updates: Vec<Update>,
-    /// What its sender knows beside the digest, once it has these.
+    /// The updates that the receiver may add to its digest once it has applied `updates`.
     pub known: Known,
-    /// Whether this was all. Else the next piece is there to be asked for.
+    /// Whether this is the last chunk. If not, the receiver requests the next with another digest.
     pub is_all: bool,
-    /// What the one who answers knows, if it lacks something itself.
+    /// The sender's own digest, if it lacks updates too.
     pub digest: Option<Known>,
 }
 
-/// What is persisted.
+/// A durable log record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// An update, the node's own or another's.
+    /// A local or received update.
     Update(Update),
-    /// All of this is known: what no record holds was overtaken.
+    /// All these updates are known. Those without a record were superseded.
     Known(Known),
 }

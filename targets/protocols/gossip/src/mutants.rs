@@ -1,29 +1,29 @@
-//! The planted bugs. Each breaks one rule that makes replicas agree in the end, or keeps what a client was told.
+//! Mutants: deliberate bugs that each break one rule needed for convergence or for the guarantees to clients.
 
 use splitbrain_consensus::{Planted, describe_mutants};
 
-/// A planted bug.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
-    /// An update is acknowledged and told on while it is on its way to the disk.
+    /// An update is acknowledged and gossiped before it is durable.
     AckBeforeDisk,
-    /// A node's total is added to its earlier one.
+    /// A node's counter total is added to its previous total instead of replacing it.
     CountsAdded,
-    /// Who has heard of an update claims to know all before it.
+    /// A digest that lists an update also lists all earlier ones from its origin.
     DigestClaimsGaps,
-    /// A restarted node begins its logical clock anew.
+    /// A restart resets the Lamport clock.
     ClockNotRestored,
-    /// A node that hears of a later time does not go on from there.
+    /// Received timestamps do not advance the Lamport clock.
     ClockNotAdvanced,
-    /// A register holds what came last, not what was written last.
+    /// A register keeps the write that arrived last instead of the one with the latest timestamp.
     LastArrivalWins,
-    /// The last element is left out when the log is rewritten.
+    /// Log compaction drops the last set element.
     RewriteLosesElement,
-    /// Each life of a node gives out the same ids.
+    /// Generated IDs omit the node's incarnation.
     IdsBeginAnew,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::AckBeforeDisk,
@@ -79,7 +79,7 @@ pub const MUTANTS: &[Planted<Mutant>] = &[
 
 describe_mutants!(Mutant, MUTANTS);
 
-/// A node is given a mutant of either kind by its name alone.
+/// Protocol and service mutants are selected by name alone, so their names must differ.
 #[test]
 fn no_mutant_shares_its_name_with_one_of_the_service() {
     let mut names = splitbrain_service::MUTANTS.iter().map(|info| info.name);

@@ -1,21 +1,21 @@
-//! The settings of a node.
+//! Node configuration.
 
 use splitbrain_consensus::options::{self, OptionError, Setting};
 
 use crate::mutants::Mutant;
 
-/// Intervals, limits, and the planted bug.
+/// Intervals, limits and the mutant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
-    /// How often a node compares what it knows with another's, about, in microseconds of its own clock.
+    /// The mean interval between anti-entropy rounds, in microseconds on the node's own clock.
     pub anti_entropy_us: u64,
-    /// How many others a node tells a rumour. Without any, updates spread by anti-entropy alone.
+    /// The number of peers that a rumor is forwarded to. With 0, updates spread by anti-entropy alone.
     pub rumour_fanout: usize,
-    /// The most updates in one message.
+    /// The maximum number of updates per message.
     pub message_max_updates: usize,
-    /// The log is rewritten without what was overtaken when it has so many records more than twice those that it needs.
+    /// The log is compacted when it exceeds twice the number of live updates by this many records.
     pub rewrite_after_records: usize,
-    /// The planted bug, if any.
+    /// The enabled mutant, if any.
     pub mutant: Option<Mutant>,
 }
 

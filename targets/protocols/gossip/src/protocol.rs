@@ -1,4 +1,4 @@
-//! The contract.
+//! The [`Protocol`] implementation, which dispatches inputs.
 
 use splitbrain_consensus::{
     CatchUp, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Time, Version,
@@ -11,7 +11,7 @@ use crate::options::Options;
 /// How a read is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadMode {
-    /// Whoever is asked answers from what it has.
+    /// Reads the local replica.
     Local,
 }
 
@@ -67,7 +67,7 @@ impl Protocol for Gossip {
         unreachable!("this core keeps its own data and asks for no snapshot");
     }
 
-    /// The members are fixed.
+    /// Membership is static.
     fn change_members(&mut self, _members: Vec<NodeId>) -> bool {
         false
     }
@@ -80,7 +80,7 @@ impl Protocol for Gossip {
         }
     }
 
-    /// Nobody leads.
+    /// There is no leader.
     fn transfer_leadership(&mut self, _to: NodeId) -> bool {
         false
     }
@@ -89,7 +89,7 @@ impl Protocol for Gossip {
         self.take_ready()
     }
 
-    /// Versions are moments of logical time. That a node has heard of one does not say that it has all before it.
+    /// Versions are Lamport times. Having seen one does not imply having all earlier updates.
     fn status(&self) -> Status {
         let latest = match self.clock {
             0 => Version(0),

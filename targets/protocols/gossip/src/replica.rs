@@ -1,5 +1,5 @@
-//! The data, and how updates are merged into it. Two replicas that merged the same updates hold the same, in whatever order these came and
-//! however often (Shapiro and others 2011).
+//! The CRDTs. Replicas that have merged the same updates have the same state, regardless of order and duplication
+//! (Shapiro et al. 2011).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -9,14 +9,14 @@ use splitbrain_consensus::{NodeId, Version};
 use crate::message::{Change, Dot, Stamp, Update};
 use crate::mutants::Mutant;
 
-/// Registers, sets and counters, with the updates that made them what they are.
+/// Registers, sets and counters, with the updates that produced their current state.
 #[derive(Clone, Debug, Default)]
 pub struct Replica {
     registers: BTreeMap<u64, Register>,
     sets: BTreeMap<String, BTreeSet<i64>>,
-    /// What each node has added to a counter.
+    /// Each node's contribution to each counter.
     counters: BTreeMap<String, BTreeMap<NodeId, Count>>,
-    /// The updates that nothing has overtaken. All else can be made from them.
+    /// The live updates: those not superseded. The other fields can be rebuilt from them.
     current: BTreeMap<Dot, Change>,
     mutant: Option<Mutant>,
 }
@@ -35,7 +35,7 @@ struct Count {
 }
 
 impl Replica {
-    /// A replica that holds nothing, with a planted bug or without.
+    /// An empty replica with an optional mutant.
     #[must_use]
     pub fn new(mutant: Option<Mutant>) -> Self {
         Self {
@@ -64,7 +64,7 @@ impl Replica {
         }
     }
 
-    /// The later write wins. Returns the one that does not.
+    /// Merges a register write: the later timestamp wins. Returns the superseded update.
     fn write(&mut self, key: u64, value: i64, stamp: Stamp, dot: Dot) -> Option<Dot> {
         let held = self.registers.get(&key);
         let is_late = self.mutant != Some(Mutant::LastArrivalWins);
@@ -75,8 +75,9 @@ impl Replica {
         self.registers.insert(key, new).map(|old| old.dot)
     }
 
-    /// A node's total takes the place of its own earlier one, and of no other node's. So it need not be kept apart what was added and
-    /// what was taken away, as in a PN-counter, whose parts are merged by their size alone. Returns the update that was overtaken.
+    /// Merges a node's total, which replaces that node's earlier one, and returns the superseded update. Totals are
+    /// ordered by sequence number, so increments and decrements need not be kept apart as in a PN-counter, which merges
+    /// by maximum.
     fn count(&mut self, counter: &str, total: i64, dot: Dot) -> Option<Dot> {
         let Dot { origin, number } = dot;
         let counts = self.counters.entry(counter.to_owned()).or_default();
@@ -96,7 +97,7 @@ impl Replica {
         Some(Dot { origin, number })
     }
 
-    /// What a register holds, with the version of its write: nothing at version 0 where it was never written.
+    /// A register's value and version, or `None` at version 0 if it was never written.
     #[must_use]
     pub fn register(&self, key: u64) -> (Option<i64>, Version) {
         match self.registers.get(&key) {
@@ -119,7 +120,7 @@ impl Replica {
         counts.fold(0, |sum, count| sum.wrapping_add(count.total))
     }
 
-    /// What a node itself has added to each counter.
+    /// The contribution of `node` to each counter.
     #[must_use]
     pub fn counted_by(&self, node: NodeId) -> BTreeMap<String, i64> {
         let counts = self.counters.iter();
@@ -128,7 +129,7 @@ impl Replica {
             .collect()
     }
 
-    /// The updates that nothing has overtaken, of those with these names.
+    /// The live updates in a range of dots.
     pub fn current(&self, names: RangeInclusive<Dot>) -> impl Iterator<Item = Update> + '_ {
         let current = self.current.range(names);
         current.map(|(dot, change)| Update {
@@ -137,19 +138,19 @@ impl Replica {
         })
     }
 
-    /// All of them.
+    /// All live updates.
     pub fn all_current(&self) -> impl Iterator<Item = Update> + '_ {
         let name = |(origin, number)| Dot { origin, number };
         self.current(name((NodeId(0), 0))..=name((NodeId(u16::MAX), u64::MAX)))
     }
 
-    /// How many there are.
+    /// The number of live updates.
     #[must_use]
     pub fn len(&self) -> usize {
         self.current.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no live updates.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.current.is_empty()
@@ -162,7 +163,7 @@ mod tests {
 
     use super::*;
 
-    /// The updates of some nodes. Their counts add up, and stamps are unique, as nodes see to.
+    /// Generates updates from several nodes, with cumulative totals and unique timestamps, as real nodes produce.
     fn updates() -> impl Strategy<Value = Vec<Update>> {
         let change = (1..4u16, 0..3u8, 0..3u64, -5..6i64);
         prop::collection::vec(change, 0..40).prop_map(|changes| {
@@ -179,7 +180,7 @@ mod tests {
                     0 => Change::Write {
                         key,
                         value: n,
-                        // Neither in the order of the nodes nor in that of their updates.
+                        // Unrelated to the order of nodes or updates.
                         stamp: Stamp::new((at as u64 * 7) % 41, origin),
                     },
                     1 => Change::Element {
@@ -217,7 +218,7 @@ mod tests {
         replica
     }
 
-    /// What the same updates come to by a plain look at all of them.
+    /// The expected state, computed directly from all updates.
     fn by_definition(updates: &[Update]) -> Shown {
         let register = |wanted| {
             let writes = updates.iter().filter_map(|update| match update.change {
@@ -268,7 +269,7 @@ mod tests {
             mixed.sort_by_key(place);
             let replica = merged(mixed);
             prop_assert_eq!(shown(&replica), expected.clone());
-            // What was overtaken is not missed.
+            // Superseded updates are not needed.
             prop_assert_eq!(shown(&merged(replica.all_current())), expected);
         }
     }

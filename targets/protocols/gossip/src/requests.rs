@@ -1,5 +1,5 @@
-//! What clients ask for. Everything is answered by the node that was asked, alone: reads at once, writes when they are on its disk. What would take the
-//! agreement of others is refused.
+//! Client requests, which the receiving node serves alone: reads immediately, and writes once they are durable.
+//! Operations that need consensus are refused.
 
 use splitbrain_consensus::{Effect, Refusal, RequestId};
 use splitbrain_service::objects::{Content, Kind, Object, Step};
@@ -9,7 +9,7 @@ use crate::Gossip;
 use crate::message::Change;
 use crate::mutants::Mutant;
 
-/// An id is the count of the life that gave it, below that the count of ids in that life, and below that the node.
+/// From its high bits to its low bits, an ID consists of the incarnation, a counter and the node.
 const NODE_BITS: u32 = u16::BITS;
 const COUNT_BITS: u32 = 27;
 const LIFE_BITS: u32 = i64::BITS - 1 - COUNT_BITS - NODE_BITS;
@@ -36,7 +36,7 @@ impl Gossip {
     }
 
     fn write_step(&mut self, id: RequestId, step: Step) {
-        // How many elements a set had, or what a counter is now, no node knows.
+        // No node knows the global size of a set or value of a counter, so the result is empty.
         let done = Answer::Steps(vec![Content::Nothing]);
         match step {
             Step::Append(Object { kind: Kind::Set, key }, element) => {
@@ -62,8 +62,8 @@ impl Gossip {
         }
     }
 
-    /// An id that nobody else gives out, now or ever: no two lives of a node have the same number. Nothing need be written for it. `None` when all
-    /// of this life, or all lives, are used up.
+    /// Generates a globally unique ID. Incarnations never repeat, so nothing needs to be persisted. Returns `None` if
+    /// the counter or the incarnation overflows its bits.
     fn next_id(&mut self) -> Option<i64> {
         self.ids += 1;
         let life = match self.is(Mutant::IdsBeginAnew) {

@@ -1,4 +1,4 @@
-//! How updates spread: by rumours at once, and by anti-entropy in the background (Demers and others 1987).
+//! Dissemination of updates by rumor mongering and anti-entropy (Demers et al. 1987).
 
 use splitbrain_consensus::NodeId;
 
@@ -7,8 +7,8 @@ use crate::known::Known;
 use crate::message::{Dot, Message, News, Update};
 
 impl Gossip {
-    /// Tells updates on that are new here, each with who told it. Each node does so once for each update, whether the others knew it or
-    /// not, so rumours die by themselves. Beyond the limit of a message they die at once: anti-entropy will bring those.
+    /// Forwards new updates, each given with its sender, to random peers. A node forwards an update only once, whether
+    /// or not the peers knew it, so rumors die out. Updates beyond the message limit are left to anti-entropy.
     pub(crate) fn tell_on(&mut self, rumours: &[(NodeId, Update)]) {
         if rumours.is_empty() {
             return;
@@ -26,7 +26,7 @@ impl Gossip {
         }
     }
 
-    /// So many of the other nodes, drawn at random; all, if there are no more.
+    /// Chooses `count` peers at random, or all of them if there are fewer.
     fn draw_peers(&mut self, count: usize) -> Vec<NodeId> {
         let mut peers = self.others();
         let count = count.min(peers.len());
@@ -39,12 +39,12 @@ impl Gossip {
         peers
     }
 
-    /// Tells somebody a digest, if it is time.
+    /// Sends a digest to a random peer, if a round is due.
     pub(crate) fn anti_entropy(&mut self) {
         if self.now < self.digest_due {
             return;
         }
-        // Between half and one and a half of the interval, so that nodes do not fall into step.
+        // Jitter of ±50% keeps the nodes from synchronizing.
         let interval_us = self.options.anti_entropy_us;
         let wait_us = interval_us / 2 + self.draw(interval_us);
         self.digest_due = self.now.plus_micros(wait_us.max(1));
@@ -57,7 +57,7 @@ impl Gossip {
         self.send(to, Message::Digest(self.known.clone()));
     }
 
-    /// Somebody says what it knows: it is sent what it lacks, and asked for what is missing here.
+    /// Handles a digest: sends the updates that the peer lacks, and requests those that this node lacks.
     pub(crate) fn compare(&mut self, from: NodeId, theirs: &Known) {
         let has_news = !self.known.beyond(theirs).is_empty();
         let lacks = !theirs.beyond(&self.taken).is_empty();
@@ -73,9 +73,9 @@ impl Gossip {
         }
     }
 
-    /// What is known here beyond a digest, or the first piece of it. Pieces follow the order of names, so that all up to the end of one
-    /// is known to whoever has it: were some left out and later ones sent, the next digest would have gaps that only look like updates
-    /// that were overtaken (van Renesse and others 2008, §3.2).
+    /// The updates that a digest lacks, or the first chunk of them. Chunks follow dot order, so the receiver knows
+    /// everything up to the end of each. If a chunk skipped updates, the gaps would be mistaken for superseded updates
+    /// (van Renesse et al. 2008, §3.2).
     fn news_beyond(&self, theirs: &Known) -> News {
         let mut updates: Vec<Update> = Vec::new();
         for (origin, range) in self.known.beyond(theirs) {
@@ -103,9 +103,10 @@ impl Gossip {
         }
     }
 
-    /// The answer to a digest of this node. However late it comes, it holds: what a node knows is on its disk, and never becomes less.
+    /// Handles the response to a digest. A delayed response is still valid, because a node's known set is durable and
+    /// only grows.
     pub(crate) fn hear_news(&mut self, from: NodeId, news: News) {
-        // Else the same came from somebody else in the meantime, who is then asked for the rest.
+        // Otherwise another peer has already sent these updates, and will be asked for the rest.
         if !news.known.beyond(&self.taken).is_empty() {
             for update in news.updates {
                 self.take(from, update, false);

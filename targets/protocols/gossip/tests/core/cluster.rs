@@ -1,4 +1,4 @@
-//! How gossip is staged. A write of the register 7 is `7=5`, and its time stands after it: `x7=5@3`.
+//! The test adapter for gossip. `7=5` writes 5 to register 7, and traces append the timestamp: `x7=5@3`.
 
 use splitbrain_consensus::NodeId;
 use splitbrain_gossip::known::{Known, Range};
@@ -12,22 +12,22 @@ type Cluster = Stage<GossipAct>;
 
 pub(crate) struct GossipAct;
 
-/// What only scripts of gossip can say.
+/// Script commands specific to gossip.
 #[derive(goldenscript::Command)]
 pub(crate) enum Order {
     /// Clients of the node add elements to the set.
     Add { node: Node, elements: Vec<i64> },
     /// Clients of the node add to the counter.
     Count { node: Node, deltas: Vec<i64> },
-    /// A client of the node asks for an id.
+    /// Requests a unique ID.
     Id(Node),
-    /// A client of the node asks for what takes agreement: a cas, a transaction, the first element of a queue, a lock.
+    /// Submits operations that need consensus: compare-and-set, a transaction, a dequeue and a lock operation.
     Agree(Node),
-    /// Tells what every node holds: its set, its counter, and register 7.
+    /// Prints every node's set, counter and register 7.
     Held,
-    /// Tells which updates every node knows.
+    /// Prints every node's digest.
     Known,
-    /// Tells the records on the disk of a node.
+    /// Prints a node's durable records.
     Log(Node),
 }
 
@@ -117,13 +117,13 @@ fn register(name: &str) -> u64 {
     name.parse().expect("the number of a register")
 }
 
-/// The one object of its kind, as workloads have it.
+/// The only object of its kind, as in the workloads.
 fn only(kind: Kind) -> Object {
     let key = String::new();
     Object { kind, key }
 }
 
-/// Clients of the node ask for these steps, each on its own and after the one before.
+/// Submits each step as a separate request, in order.
 fn each(cluster: &mut Cluster, node: NodeId, steps: impl IntoIterator<Item = Step>) {
     for step in steps {
         cluster.propose(node, vec![Command::Steps(vec![step]).encode()]);
@@ -160,7 +160,7 @@ fn joined(lines: impl IntoIterator<Item = String>) -> String {
     lines.into_iter().collect::<Vec<_>>().join(", ")
 }
 
-/// An update with its name: `n1.2 x7=5@3`, where 3 is the time of the write.
+/// Formats an update with its dot: `n1.2 x7=5@3`, where 3 is the timestamp.
 fn tell_update(update: &Update) -> String {
     let change = match &update.change {
         Change::Write { key, value, stamp } => format!("x{key}={value}@{}", stamp.time()),
@@ -170,7 +170,7 @@ fn tell_update(update: &Update) -> String {
     format!("{} {change}", update.dot)
 }
 
-/// Ranges of numbers by their nodes: `{n1 1-7 9, n2 1}`.
+/// Formats a digest as ranges per node: `{n1 1-7 9, n2 1}`.
 fn tell_known(known: &Known) -> String {
     let range = |range: &Range| match range.first == range.last {
         true => format!(" {}", range.first),

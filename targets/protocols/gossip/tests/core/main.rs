@@ -1,4 +1,4 @@
-//! The core without a network, a disk or a clock but those that a test plays.
+//! Black-box tests of the core, with a simulated network, disks and clocks.
 
 mod cluster;
 mod golden;

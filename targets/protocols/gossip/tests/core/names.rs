@@ -1,4 +1,4 @@
-//! The names of options and read modes, as users give them.
+//! The user-facing names of options and read modes.
 
 use splitbrain_gossip::Options;
 use splitbrain_stage::assert_options;

@@ -1,7 +1,7 @@
-//! Gossip under the simulator, with an oracle of its own. (The harness runs the same seeds with a checked history.)
+//! Gossip in the simulator, with its own oracle. The harness runs the same seeds with a checked history.
 //!
-//! Clients add elements to a set, add to a counter, write and read registers, and ask for ids. When everything has healed they wait, and then ask
-//! every node for all of it.
+//! Clients add to a set and a counter, write and read registers, and request IDs. After all faults heal, they wait and
+//! then run final reads at every node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -15,11 +15,11 @@ use splitbrain_stage::simulation::{assert_detected, cases};
 const NODES: u16 = 5;
 const THREADS: usize = 2 * NODES as usize;
 const KEYS: u64 = 4;
-/// When everything heals.
+/// When all faults heal.
 const HEAL_US: u64 = 6_000_000;
 /// When the last writes have been sent.
 const QUIET_US: u64 = HEAL_US + 500_000;
-/// When all nodes must be equal.
+/// When all nodes must have converged.
 const END_US: u64 = QUIET_US + 4_000_000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -33,7 +33,7 @@ enum Op {
     Counter,
 }
 
-/// What every client reads in the end: the set, the counter, and each register.
+/// The final reads of every client: the set, the counter, and each register.
 const LAST: [Op; 2 + KEYS as usize] = [
     Op::Set,
     Op::Counter,
@@ -48,17 +48,18 @@ struct Crew {
     now_us: u64,
     ops: i64,
     asked: [Option<Op>; THREADS],
-    /// How much of [`LAST`] each thread has read.
+    /// How many reads of [`LAST`] each thread has completed.
     read: [usize; THREADS],
-    /// The latest version that a node has shown of a register, and how that stood when each thread asked.
+    /// The latest version of each register that each node has returned. `floors` has its value at each thread's
+    /// invocation.
     shown: BTreeMap<(usize, u64), u64>,
     floors: [u64; THREADS],
     added: BTreeSet<i64>,
     counted: i64,
-    /// Additions that may have happened.
+    /// Increments with an unknown outcome.
     maybe: i64,
     ids: BTreeSet<i64>,
-    /// What the first node showed of the last things that were read.
+    /// The first result of each final read.
     last: BTreeMap<usize, Answer>,
     broken: Vec<String>,
 }
@@ -75,7 +76,8 @@ impl Crew {
         }
     }
 
-    /// A node shows a version of a register, by a read or by a write of its own: nothing older than it had shown when that was asked.
+    /// Checks that a version returned by a read or write is no older than what the node had returned before the
+    /// invocation.
     fn see(&mut self, thread: usize, key: u64, version: u64) {
         self.expect(
             version >= self.floors[thread],
@@ -116,7 +118,7 @@ impl Crew {
         }
     }
 
-    /// In the end all nodes show the same, and nothing is missing.
+    /// Checks a final read: all nodes agree, and no acknowledged update is lost.
     fn end_last(&mut self, thread: usize, answer: &Answer) {
         let place = self.read[thread];
         self.read[thread] += 1;
@@ -215,7 +217,7 @@ impl Clients<ReadMode> for Crew {
     }
 }
 
-/// What was broken under a seed, and how much was answered.
+/// Returns the violations for a seed, and the number of responses.
 fn run(seed: u64, mutant: Option<Mutant>) -> (Vec<String>, u64) {
     let config = SimConfig {
         nodes: NODES,
