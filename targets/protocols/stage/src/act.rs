@@ -1,4 +1,4 @@
-//! What the stage must know of a protocol.
+//! The adapter between a protocol and the test cluster.
 
 use std::error::Error;
 
@@ -8,13 +8,13 @@ use splitbrain_consensus::{NodeId, Protocol, Refusal, Role, StateMachine, Status
 
 use crate::{Envelope, Stage, text};
 
-/// How a protocol is staged: what its clients ask for, and how its story is told.
+/// Adapts a protocol to the test cluster: encodes client requests and formats the trace.
 pub trait Act: Sized {
     /// The protocol.
     type Core: Protocol<Options: Configurable>;
-    /// What it replicates: [`Names`](crate::Names), where the core does not keep its data itself.
+    /// The replicated state machine: [`Names`](crate::Names), unless the core stores its own data.
     type Machine: StateMachine + Default;
-    /// What its scripts may say beyond what all can; [`NoOrder`] if nothing.
+    /// Protocol-specific script commands, or [`NoOrder`] if there are none.
     type Order: for<'a> TryFrom<&'a Command, Error = Box<dyn Error>>;
 
     /// Whether a cut link drops a message when it is sent, so that earlier ones still arrive. Otherwise it drops it on
@@ -23,10 +23,10 @@ pub trait Act: Sized {
     /// Whether a core never responds to a request from before a restart, nor to one that it reported as unknown.
     const IS_STRICT: bool = false;
 
-    /// The settings of a cluster.
+    /// Builds the options of a cluster.
     ///
     /// # Errors
-    /// If one is unknown or impossible.
+    /// If a mutant or option is unknown, or a value is invalid.
     fn options(
         mutant: Option<&str>,
         settings: &[(String, String)],
@@ -41,35 +41,35 @@ pub trait Act: Sized {
         Ok(options)
     }
 
-    /// A message in words, its kind first; `None` if it only tells that somebody is there.
+    /// Formats a message, starting with its kind. `None` omits it from the trace, as for heartbeats.
     fn message(message: &<Self::Core as Protocol>::Message) -> Option<String>;
 
-    /// The command of a client who writes `x=1`.
+    /// Encodes a write such as `x=1`.
     fn command(assignment: &str) -> Vec<u8> {
         assignment.as_bytes().to_vec()
     }
 
-    /// The query of a client who reads `name`.
+    /// Encodes a read of `name`.
     fn query(name: &str) -> Vec<u8> {
         name.as_bytes().to_vec()
     }
 
-    /// A command that is applied, in words.
+    /// Formats an applied command.
     fn applied(command: &[u8]) -> String {
         text(command)
     }
 
-    /// What was answered to a client, in words.
+    /// Formats the result returned to a client.
     fn result(result: &[u8]) -> String {
         text(result)
     }
 
-    /// A place in the total order.
+    /// Formats a position in the total order.
     fn place(version: Version) -> String {
         version.0.to_string()
     }
 
-    /// What a node is: `leader in term 2`.
+    /// Formats a node's role: `leader in term 2`.
     fn stance(status: &Status) -> String {
         let era = format!("term {}", status.term);
         match (status.role, status.leader) {
@@ -84,16 +84,16 @@ pub trait Act: Sized {
         id.0.into()
     }
 
-    /// Checks or reports more about an event at node `id` than the stage does.
+    /// A hook for additional checks or trace output on an event at node `id`.
     fn observe(_stage: &mut Stage<Self>, _id: NodeId, _event: Event<'_, Self::Core>) {}
 
-    /// Does what only its own scripts can say.
+    /// Executes a protocol-specific script command.
     fn carry_out(stage: &mut Stage<Self>, order: &Self::Order) {
         let _ = (stage, order);
     }
 }
 
-/// What [`Act::observe`] is called for.
+/// An event passed to [`Act::observe`].
 pub enum Event<'a, P: Protocol> {
     /// The node sends a message.
     Sends(&'a Envelope<P::Message>),
@@ -109,7 +109,7 @@ pub enum Event<'a, P: Protocol> {
     Settled,
 }
 
-/// Nothing that scripts could say beyond what all can.
+/// The empty set of protocol-specific script commands.
 #[derive(Clone, Copy, Debug)]
 pub enum NoOrder {}
 
@@ -121,7 +121,7 @@ impl TryFrom<&Command> for NoOrder {
     }
 }
 
-/// Why there is no result.
+/// Formats the reason for a refusal.
 #[must_use]
 pub fn refusal(refusal: Refusal) -> &'static str {
     match refusal {

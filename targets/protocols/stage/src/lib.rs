@@ -1,9 +1,20 @@
-//! A stage for the tests of protocol cores: a cluster in which nothing happens by itself. Clocks, messages and disks move
-//! when a test or a golden script tells them to, and what comes of it is told in words.
+//! A deterministic test cluster for protocol cores. Clocks, messages and disks advance only when a test or a golden
+//! script says so, and the resulting events are recorded in a text trace.
 //!
-//! A protocol says in an [`Act`] how it is staged. Its golden scripts lie in `tests/scripts`, each named
-//! `subject_condition_outcome`, and [`scripts!`] makes a test of each. To see what a change of the core changes, run them with
-//! `UPDATE_GOLDENFILES=1` and read the difference.
+//! A protocol implements [`Act`] to run in a [`Stage`], which hosts its cores. Unless a mutant is enabled, every step
+//! checks that each term has at most one leader and that all nodes apply the same command at each position.
+//!
+//! Golden scripts are in each protocol's `tests/scripts`, named `subject_condition_outcome`, and [`scripts!`] generates
+//! a test for each. To see the effect of a change to a core, run them with `UPDATE_GOLDENFILES=1` and read the diff.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | `stage`, `post` | The cluster, with each node's clock, disk and state machine; the network |
+//! | `act` | The adapter that each protocol implements |
+//! | `orders` | Golden script commands and their runner |
+//! | `storm` | Random faults and a recovery check, for property tests |
+//! | `names`, `options` | State machines for tests; assertions about options |
+//! | [`simulation`] | Clients and assertions for tests in the simulator |
 
 mod act;
 mod names;
@@ -22,8 +33,9 @@ pub use post::{Envelope, Which};
 pub use stage::{Answer, Stage, n};
 pub use storm::{Calm, Weather, weather};
 
-/// A test for each golden script, and one that none is forgotten: `scripts! { MyAct: first_script second_script }`.
-/// `scripts! { fn play: ... }` runs each script with a function of its path instead.
+/// Generates a test for each golden script, and one that checks that all are listed:
+/// `scripts! { MyAct: first_script second_script }`. `scripts! { fn play: ... }` instead calls a function with each
+/// script's path.
 #[macro_export]
 macro_rules! scripts {
     (fn $play:path: $($name:ident)*) => {

@@ -1,10 +1,11 @@
-//! State machines of tests: one whose commands, queries and snapshots are readable text, and none at all.
+//! State machines for tests: a key-value store with a text encoding, and a placeholder.
 
 use std::collections::BTreeMap;
 
 use splitbrain_consensus::{StateMachine, Version};
 
-/// Names with values. The command `x=1` sets one, the query `x` answers `x=1`, or `x=none`; a snapshot is `x=1 y=2`.
+/// A key-value store. The command `x=1` sets a key, the query `x` returns `x=1` or `x=none`, and a snapshot is
+/// `x=1 y=2`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Names {
     values: BTreeMap<String, String>,
@@ -42,7 +43,7 @@ impl StateMachine for Names {
     }
 }
 
-/// The state machine of cores that keep their data themselves: nothing is ever asked of it.
+/// A placeholder for cores that store their own data and never call the state machine.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoMachine;
 
@@ -64,7 +65,7 @@ impl StateMachine for NoMachine {
     }
 }
 
-/// The bytes as the text that they are in such tests.
+/// Decodes bytes as UTF-8, lossily.
 #[must_use]
 pub fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()

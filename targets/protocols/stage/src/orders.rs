@@ -1,4 +1,4 @@
-//! What a golden script can say, and its storyboard.
+//! Golden script commands and their runner.
 
 use std::error::Error;
 use std::path::Path;
@@ -24,10 +24,10 @@ impl FromStr for Node {
     }
 }
 
-/// What every script can say.
+/// The commands available in every script.
 #[derive(goldenscript::Command)]
 enum Order {
-    /// Starts a new cluster of so many voters. `joiners` are no members yet. Any option of the protocol may follow.
+    /// Starts a new cluster. `joiners` start as non-members. Any option of the protocol may follow.
     Cluster {
         voters: u16,
         #[arg(key)]
@@ -39,19 +39,19 @@ enum Order {
         #[arg(key, many, optional)]
         options: Vec<(String, String)>,
     },
-    /// So many milliseconds pass for all, and what is sent arrives at once.
+    /// Runs all nodes for this many milliseconds, delivering messages immediately.
     Run(u64),
-    /// The same, without a word on messages.
+    /// Like `run`, but omits messages from the trace.
     Quiet(u64),
-    /// So many milliseconds pass, for these nodes or for all; each then wakes once.
+    /// Advances the clocks of these nodes, or of all nodes, and ticks each once.
     Advance {
         ms: u64,
         #[arg(optional)]
         nodes: Vec<Node>,
     },
-    /// Time passes for this node alone until it wants to wake.
+    /// Advances this node's clock to its next deadline.
     Timeout(Node),
-    /// Delivers messages, and those that come of them, until none is left.
+    /// Delivers matching messages, including those sent in response, until none is left.
     Deliver {
         #[arg(key)]
         from: Option<Node>,
@@ -62,7 +62,7 @@ enum Order {
         #[arg(key)]
         count: Option<usize>,
     },
-    /// Loses messages.
+    /// Drops messages.
     Lose {
         #[arg(key)]
         from: Option<Node>,
@@ -71,7 +71,7 @@ enum Order {
         #[arg(key)]
         kind: Option<String>,
     },
-    /// Lets messages arrive twice.
+    /// Duplicates messages.
     Duplicate {
         #[arg(key)]
         from: Option<Node>,
@@ -80,13 +80,13 @@ enum Order {
         #[arg(key)]
         kind: Option<String>,
     },
-    /// Cuts these nodes off from the others.
+    /// Partitions these nodes from the others.
     Partition(Vec<Node>),
     /// Cuts one direction of a link.
     Cut { from: Node, to: Node },
     /// Heals all links.
     Heal,
-    /// The node loses its memory, and of what it had not synced all but the first `torn` records.
+    /// Crashes a node. Only the first `torn` of its unsynced records survive.
     Crash {
         node: Node,
         #[arg(key)]
@@ -94,26 +94,26 @@ enum Order {
     },
     /// Starts a node that crashed.
     Start(Node),
-    /// From now on records wait for `sync`.
+    /// Disables automatic syncing: records stay unsynced until `sync`.
     DisksByHand,
     /// Syncs what the nodes have written.
     Sync(Vec<Node>),
-    /// Clients of the node write these at once: `write n1 x=1`.
+    /// Submits a batch of writes to a node: `write n1 x=1`.
     Write {
         node: Node,
         #[arg(key, many)]
         assignments: Vec<(String, String)>,
     },
-    /// A client of the node reads: `read n1 x mode=local`.
+    /// Submits a read to a node: `read n1 x mode=local`.
     Read {
         node: Node,
         name: String,
         #[arg(key)]
         mode: String,
     },
-    /// Tells where every node stands.
+    /// Prints the status of every node.
     Status,
-    /// Tells what the state machines hold.
+    /// Prints the contents of every state machine.
     State,
 }
 
@@ -139,16 +139,16 @@ const ORDERS: &[&str] = &[
     "state",
 ];
 
-/// The cluster of one script.
+/// Runs one golden script.
 pub struct Storyboard<A: Act> {
     stage: Option<Stage<A>>,
 }
 
 impl<A: Act> Storyboard<A> {
-    /// Plays a script, and compares its story with the one that the file tells.
+    /// Runs a script and compares its trace with the expected output in the file.
     ///
     /// # Panics
-    /// If it is another one.
+    /// If they differ.
     pub fn play(script: &Path) {
         let mut board = Self { stage: None };
         if let Err(error) = goldenscript::run(&mut board, script) {

@@ -1,30 +1,30 @@
-//! Messages on their way.
+//! The simulated network.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use splitbrain_consensus::NodeId;
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone, Debug)]
 pub struct Envelope<M> {
-    /// Who sent it.
+    /// The sender.
     pub from: NodeId,
-    /// Whom it is for.
+    /// The recipient.
     pub to: NodeId,
-    /// What it says.
+    /// The payload.
     pub message: M,
 }
 
-/// Which messages are meant; all where nothing is said.
+/// A message filter. An unset field matches every message.
 #[derive(Clone, Debug, Default)]
 pub struct Which {
-    /// Those of this node.
+    /// The sender.
     pub from: Option<NodeId>,
-    /// Those for this node.
+    /// The recipient.
     pub to: Option<NodeId>,
-    /// Those of this kind: the first word of the message when it is told.
+    /// The kind: the first word of the formatted message.
     pub kind: Option<String>,
-    /// So many of them at most.
+    /// The maximum number of messages to select.
     pub count: Option<usize>,
 }
 
@@ -49,12 +49,12 @@ impl Which {
     }
 }
 
-/// What was sent and has not arrived, and the links that are cut.
+/// The messages in flight and the links that are cut.
 #[derive(Debug)]
 pub(crate) struct Post<M> {
     pub(crate) on_their_way: VecDeque<Envelope<M>>,
     cut: BTreeSet<(NodeId, NodeId)>,
-    /// Which messages are held back until they are released, and those messages.
+    /// Filters for the messages to hold back until they are released.
     holds: Vec<Which>,
     held: Vec<Envelope<M>>,
     /// The kind of a message.
@@ -99,7 +99,7 @@ impl<M: Clone> Post<M> {
         self.on_their_way.extend(self.held.drain(..));
     }
 
-    /// Takes out the first message that is meant.
+    /// Removes and returns the first matching message.
     pub(crate) fn take(&mut self, which: &Which) -> Option<Envelope<M>> {
         let mut all = self.on_their_way.iter();
         let at = all.position(|envelope| self.is_meant(which, envelope))?;

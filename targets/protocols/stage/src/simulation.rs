@@ -17,7 +17,7 @@ pub fn cases(usual: u64) -> u64 {
     usual * factor.expect("SPLITBRAIN_TEST_FACTOR must be a positive integer")
 }
 
-/// Settings for a property test that draws the same [`cases`] on every run.
+/// Settings for a property test that generates the same [`cases`] on every run.
 #[must_use]
 pub fn seeded(usual: u64) -> Config {
     Config {

@@ -1,6 +1,7 @@
-//! A cluster of cores, each with its host: a clock, a disk and a state machine.
+//! A cluster of cores, each with a clock, a disk and a state machine.
 //!
-//! While no planted bug is at work every step is checked: one leader in each term, and one command at each place.
+//! Unless a mutant is enabled, every step checks that there is at most one leader per term and one command per
+//! position.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,9 +14,9 @@ use splitbrain_consensus::{
 use crate::act::{Act, Event, refusal};
 use crate::post::{Envelope, Post, Which};
 
-/// More deliveries than this in one go, and the nodes talk in circles.
+/// More deliveries than this in one call indicate a message loop.
 const DELIVERIES_MAX: usize = 10_000;
-/// How long the steps are in which time passes for all.
+/// The clock step when all nodes run together.
 const STEP_MS: u64 = 10;
 
 type Message<A> = <<A as Act>::Core as Protocol>::Message;
@@ -23,20 +24,20 @@ type Record<A> = <<A as Act>::Core as Protocol>::Record;
 type Options<A> = <<A as Act>::Core as Protocol>::Options;
 type ReadMode<A> = <<A as Act>::Core as Protocol>::ReadMode;
 
-/// What became of a request.
+/// The response to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The client was told this.
+    /// The request returned this result.
     Result(String),
-    /// The client was told that there is no result.
+    /// The request was refused, or its outcome is unknown.
     Refused(Refusal),
 }
 
-/// A node: what outlives a crash, and its present life.
+/// A node: the state that survives a crash, and the running process, if any.
 struct Node<A: Act> {
     now: Time,
     synced: Vec<Record<A>>,
-    /// By position: records, and whether they replace all before.
+    /// Unsynced writes: the log position, the records, and whether they replace the log.
     unsynced: VecDeque<(u64, Vec<Record<A>>, bool)>,
     incarnation: u64,
     life: Option<Life<A>>,
@@ -45,19 +46,19 @@ struct Node<A: Act> {
 struct Life<A: Act> {
     core: A::Core,
     machine: A::Machine,
-    /// What may leave when the position before it is persisted.
+    /// Messages to send once the given log position is durable.
     held: VecDeque<(u64, Vec<Outgoing<Message<A>>>)>,
     persisted: u64,
     last_told: Status,
 }
 
-/// The node of that number.
+/// The ID of node `number`.
 #[must_use]
 pub fn n(number: u16) -> NodeId {
     NodeId(number)
 }
 
-/// The voters `n1`, `n2` and so on, then the observers.
+/// A test cluster. Voters are numbered from `n1`, followed by the observers.
 pub struct Stage<A: Act> {
     options: Options<A>,
     voters: Vec<NodeId>,
@@ -66,7 +67,7 @@ pub struct Stage<A: Act> {
     post: Post<Message<A>>,
     /// Whether records wait for [`sync`](Self::sync).
     pub sync_by_hand: bool,
-    /// Whether messages are told.
+    /// Whether the trace includes messages.
     pub tells_messages: bool,
     requests: u64,
     answers: BTreeMap<u64, Answer>,
@@ -75,14 +76,14 @@ pub struct Stage<A: Act> {
     applied: BTreeMap<Version, Vec<u8>>,
 }
 
-/// The first word of a message when it is told.
+/// The first word of the formatted message.
 fn kind<A: Act>(message: &Message<A>) -> String {
     let told = A::message(message).unwrap_or_else(|| format!("{message:?}"));
     told.split(' ').next().unwrap_or_default().to_owned()
 }
 
 impl<A: Act> Stage<A> {
-    /// A cluster whose nodes have just started for the first time.
+    /// Starts a cluster with empty disks.
     #[must_use]
     pub fn new(voters: u16, observers: u16, options: Options<A>) -> Self {
         let mut stage = Self {
@@ -116,7 +117,7 @@ impl<A: Act> Stage<A> {
         self.start(id);
     }
 
-    /// The settings of all nodes.
+    /// The options that all nodes use.
     #[must_use]
     pub fn options(&self) -> &Options<A> {
         &self.options
@@ -138,27 +139,27 @@ impl<A: Act> Stage<A> {
         self.nodes[&id].life.as_ref().map(|life| &life.core)
     }
 
-    /// Where a running node stands.
+    /// The status of a running node.
     #[must_use]
     pub fn status(&self, id: NodeId) -> Status {
         self.core(id).expect("a running node").status()
     }
 
-    /// Whether the node runs, and leads.
+    /// Whether the node is running and is a leader.
     #[must_use]
     pub fn leads(&self, id: NodeId) -> bool {
         self.core(id)
             .is_some_and(|core| core.status().role == Role::Leader)
     }
 
-    /// Who leads in the latest term in which anybody does.
+    /// The leader with the highest term.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         let leaders = self.ids().into_iter().filter(|id| self.leads(*id));
         leaders.max_by_key(|id| self.status(*id).term)
     }
 
-    /// What the state machine of a running node holds.
+    /// The contents of a running node's state machine.
     #[must_use]
     pub fn state(&self, id: NodeId) -> String {
         let life = self.nodes[&id].life.as_ref().expect("a running node");
@@ -198,16 +199,16 @@ impl<A: Act> Stage<A> {
         self.nodes[&id].now
     }
 
-    /// What became of a request, if anything has yet.
+    /// The response to a request, if there is one yet.
     #[must_use]
     pub fn answer(&self, request: u64) -> Option<&Answer> {
         self.answers.get(&request)
     }
 
-    /// The answer to a request that must have got a result.
+    /// The result of a request that must have succeeded.
     ///
     /// # Panics
-    /// If it has none.
+    /// If it has no result.
     #[must_use]
     pub fn result(&self, request: u64) -> &str {
         match self.answers.get(&request) {
@@ -216,19 +217,19 @@ impl<A: Act> Stage<A> {
         }
     }
 
-    /// Adds a line to the story.
+    /// Appends a line to the trace.
     pub fn tell(&mut self, line: String) {
         self.story.push(line);
     }
 
-    /// What happened since this was last asked.
+    /// Takes the trace recorded since the last call.
     pub fn take_story(&mut self) -> Vec<String> {
         std::mem::take(&mut self.story)
     }
 
     // Time and messages.
 
-    /// Time passes for all, and what is sent arrives at once.
+    /// Runs all nodes for `ms` milliseconds, delivering messages immediately.
     pub fn run_ms(&mut self, ms: u64) {
         for _ in 0..ms / STEP_MS {
             self.advance_ms(STEP_MS, &self.ids());
@@ -236,12 +237,12 @@ impl<A: Act> Stage<A> {
         }
     }
 
-    /// Time passes for these nodes, and each wakes once.
+    /// Advances the clocks of these nodes and ticks each once.
     pub fn advance_ms(&mut self, ms: u64, ids: &[NodeId]) {
         self.advance_us(ms * 1_000, ids);
     }
 
-    /// The same in microseconds.
+    /// Like [`advance_ms`](Self::advance_ms), in microseconds.
     pub fn advance_us(&mut self, us: u64, ids: &[NodeId]) {
         for id in ids {
             self.node(*id).now = self.now(*id).plus_micros(us);
@@ -249,13 +250,13 @@ impl<A: Act> Stage<A> {
         }
     }
 
-    /// Time passes for a node, which does not wake.
+    /// Advances a node's clock without ticking it.
     pub fn pass_ms(&mut self, ms: u64, id: NodeId) {
         let node = self.node(id);
         node.now = node.now.plus_micros(ms * 1_000);
     }
 
-    /// Time passes for a node until it wants to wake.
+    /// Advances a node's clock to its next deadline and ticks it.
     pub fn time_out(&mut self, id: NodeId) {
         if let Some(deadline) = self.core(id).map(Protocol::deadline) {
             let node = self.node(id);
@@ -264,20 +265,20 @@ impl<A: Act> Stage<A> {
         }
     }
 
-    /// What is on its way, the oldest first.
+    /// The messages in flight, oldest first.
     pub fn on_their_way(&mut self) -> &mut VecDeque<Envelope<Message<A>>> {
         &mut self.post.on_their_way
     }
 
-    /// Delivers all messages, and those that come of them.
+    /// Delivers all messages, including those sent in response.
     pub fn deliver_all(&mut self) {
         self.deliver(&Which::default());
     }
 
-    /// Delivers messages, and those that come of them.
+    /// Delivers matching messages, including those sent in response.
     ///
     /// # Panics
-    /// If they come to no end.
+    /// If the nodes keep exchanging messages indefinitely.
     pub fn deliver(&mut self, which: &Which) {
         for _ in 0..which.count.unwrap_or(DELIVERIES_MAX) {
             let Some(envelope) = self.post.take(which) else {
@@ -310,7 +311,7 @@ impl<A: Act> Stage<A> {
         }
     }
 
-    /// Loses messages.
+    /// Drops messages.
     pub fn lose(&mut self, which: &Which) {
         for envelope in self.post.take_all(which) {
             A::observe(self, envelope.to, Event::Misses(&envelope));
@@ -350,17 +351,17 @@ impl<A: Act> Stage<A> {
         }
     }
 
-    /// The network makes a copy of these messages, which comes last.
+    /// Queues a duplicate of each matching message, behind all others.
     pub fn duplicate(&mut self, which: &Which) {
         self.post.duplicate(which);
     }
 
-    /// From now on nothing that `from` sends reaches `to`.
+    /// Cuts the link from `from` to `to`, in that direction only.
     pub fn cut(&mut self, from: NodeId, to: NodeId) {
         self.post.cut(from, to);
     }
 
-    /// Cuts these nodes off from the rest; within both sides all can talk.
+    /// Partitions these nodes from the rest. Links within each side are unaffected.
     pub fn partition(&mut self, side: &[NodeId]) {
         let ids = self.ids();
         for (a, b) in ids.iter().flat_map(|a| ids.iter().map(move |b| (*a, *b))) {
@@ -409,14 +410,14 @@ impl<A: Act> Stage<A> {
         self.settle(id);
     }
 
-    /// The node loses its memory, and of its unsynced records all but the first `torn`.
+    /// Crashes a node. Only the first `torn` of its unsynced records survive.
     pub fn crash(&mut self, id: NodeId, torn: usize) {
         let node = self.node(id);
         node.life = None;
         let mut left = torn;
         for (_, records, replace) in std::mem::take(&mut node.unsynced) {
             if replace {
-                // A log is replaced whole or not at all.
+                // Log replacement is atomic.
                 if left < records.len() {
                     break;
                 }
@@ -428,13 +429,13 @@ impl<A: Act> Stage<A> {
         }
     }
 
-    /// The node crashes and starts again, without what it had not synced.
+    /// Crashes and restarts a node, losing its unsynced records.
     pub fn restart(&mut self, id: NodeId) {
         self.crash(id, 0);
         self.start(id);
     }
 
-    /// Replaces what the node has on its disk, and starts it from that.
+    /// Replaces the node's durable records and starts it from them.
     pub fn start_with(&mut self, id: NodeId, records: Vec<Record<A>>) {
         let node = self.node(id);
         node.life = None;
@@ -443,7 +444,7 @@ impl<A: Act> Stage<A> {
         self.start(id);
     }
 
-    /// The node's disk syncs what was written, and the node hears of it.
+    /// Syncs the node's disk and notifies its core.
     pub fn sync(&mut self, id: NodeId) {
         let node = self.node(id);
         let mut position = None;
@@ -468,7 +469,7 @@ impl<A: Act> Stage<A> {
         self.settle(id);
     }
 
-    /// Gives a running node some input at its present time, and carries out what comes of it.
+    /// Ticks a running node, applies `input` to its core, and processes the output.
     pub fn input(&mut self, id: NodeId, input: impl FnOnce(&mut A::Core)) {
         let node = self.node(id);
         if let Some(life) = &mut node.life {
@@ -478,7 +479,7 @@ impl<A: Act> Stage<A> {
         }
     }
 
-    /// Carries out what the core wants, until it wants nothing.
+    /// Processes the core's output until there is none left.
     fn settle(&mut self, id: NodeId) {
         while let Some(life) = &mut self.node(id).life {
             let ready = life.core.ready();
@@ -589,7 +590,7 @@ impl<A: Act> Stage<A> {
             request.incarnation.0 == self.nodes[&id].incarnation || !A::IS_STRICT,
             "#{seq} predates a restart"
         );
-        // A write of unknown outcome may still take effect; its client is gone by then.
+        // A write with an unknown outcome may still take effect after its client has gone.
         if !A::IS_STRICT && self.answers.get(&seq) == Some(&Answer::Refused(Refusal::Unknown)) {
             return;
         }
@@ -633,21 +634,21 @@ impl<A: Act> Stage<A> {
         }
     }
 
-    /// An administrator asks the node to change the voters. Returns whether it accepts.
+    /// Requests a membership change. Returns whether the node accepts it.
     pub fn change_members(&mut self, id: NodeId, members: &[NodeId]) -> bool {
         let mut accepted = false;
         self.input(id, |core| accepted = core.change_members(members.to_vec()));
         accepted
     }
 
-    /// An administrator asks the node to transfer leadership. Returns whether it accepts.
+    /// Requests a leadership transfer. Returns whether the node accepts it.
     pub fn transfer(&mut self, id: NodeId, to: NodeId) -> bool {
         let mut accepted = false;
         self.input(id, |core| accepted = core.transfer_leadership(to));
         accepted
     }
 
-    /// Clients of the node ask for these commands at once. Returns the last request's number.
+    /// Submits a batch of commands. Returns the last request's number.
     pub fn propose(&mut self, id: NodeId, commands: Vec<Vec<u8>>) -> u64 {
         let requests: Vec<_> = commands.iter().map(|_| self.request(id)).collect();
         self.input(id, |core| {
@@ -658,24 +659,24 @@ impl<A: Act> Stage<A> {
         self.requests
     }
 
-    /// Clients of the node write these at once, each `x=1`. Returns the last request's number.
+    /// Submits a batch of writes such as `x=1`. Returns the last request's number.
     pub fn write_all(&mut self, id: NodeId, assignments: &[&str]) -> u64 {
         self.propose(id, assignments.iter().map(|text| A::command(text)).collect())
     }
 
-    /// A client of the node writes `x=1`. Returns the request's number.
+    /// Submits a write such as `x=1`. Returns the request's number.
     pub fn write(&mut self, id: NodeId, assignment: &str) -> u64 {
         self.propose(id, vec![A::command(assignment)])
     }
 
-    /// A client of the node asks for a query. Returns the request's number.
+    /// Submits a query. Returns the request's number.
     pub fn ask(&mut self, id: NodeId, mode: ReadMode<A>, query: Vec<u8>) -> u64 {
         let request = self.request(id);
         self.input(id, |core| core.read(request, mode, query));
         request.seq
     }
 
-    /// A client of the node reads `name`. Returns the request's number.
+    /// Submits a read of `name`. Returns the request's number.
     pub fn read(&mut self, id: NodeId, mode: ReadMode<A>, name: &str) -> u64 {
         self.ask(id, mode, A::query(name))
     }

@@ -1,5 +1,5 @@
-//! A storm: messages are lost, repeated and overtaken, clocks run as they like, and the power fails between any two steps, with any part
-//! of the unsynced records on the disk. And the calm after it.
+//! Random faults for property tests, and a check that the cluster recovers. Messages are lost, duplicated and
+//! reordered, clocks drift, and a node can crash between any two steps with any prefix of its unsynced records on disk.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -7,26 +7,26 @@ use splitbrain_consensus::NodeId;
 
 use crate::{Act, Answer, Envelope, Stage};
 
-/// Something that a storm does, whatever the protocol.
+/// A random step that applies to any protocol.
 #[derive(Clone, Copy, Debug)]
 pub enum Weather {
-    /// A message arrives, not necessarily the oldest.
+    /// Delivers a message, not necessarily the oldest.
     Deliver(Index),
-    /// A message arrives, and will arrive again.
+    /// Delivers a message and leaves a duplicate in flight.
     DeliverCopy(Index),
-    /// A message is lost.
+    /// Drops a message.
     Lose(Index),
-    /// So many milliseconds pass for a node.
+    /// Advances a node's clock by this many milliseconds.
     Time(NodeId, u64),
-    /// A node's disk syncs.
+    /// Syncs a node's disk.
     Sync(NodeId),
-    /// A node loses its memory, and of its unsynced records all but so many.
+    /// Crashes a node. Only this many of its unsynced records survive.
     Crash(NodeId, usize),
-    /// A node starts, if it is down.
+    /// Starts a node, if it is down.
     Start(NodeId),
 }
 
-/// The weather of a cluster of so many nodes.
+/// Generates random steps for a cluster of `nodes` nodes.
 pub fn weather(nodes: u16) -> impl Strategy<Value = Weather> {
     let index = any::<Index>;
     let node = move || (1..=nodes).prop_map(NodeId);
@@ -41,17 +41,17 @@ pub fn weather(nodes: u16) -> impl Strategy<Value = Weather> {
     ]
 }
 
-/// How long a cluster may take when the storm is over. A round is 20 ms.
+/// Time limits for recovery after the faults stop, in rounds of 20 ms.
 #[derive(Clone, Copy, Debug)]
 pub struct Calm {
-    /// How many rounds may pass until a client is served.
+    /// The rounds allowed until a write succeeds.
     pub until_served: u32,
-    /// How many more, until all nodes hold the same.
+    /// The further rounds allowed until all nodes converge.
     pub until_equal: u32,
 }
 
 impl<A: Act> Stage<A> {
-    /// Takes out a message that is on its way; `None` if there is none.
+    /// Removes a message in flight, or returns `None` if there is none.
     pub fn take(
         &mut self,
         place: Index,
@@ -61,7 +61,7 @@ impl<A: Act> Stage<A> {
         on_their_way.remove(at)
     }
 
-    /// Lets the storm do something.
+    /// Executes a random step.
     pub fn suffer(&mut self, weather: Weather) {
         match weather {
             Weather::Deliver(place) => {
@@ -84,11 +84,11 @@ impl<A: Act> Stage<A> {
         }
     }
 
-    /// Everything works again: a write must be answered, and all nodes hold the same. `whom` says which node is asked in a round, if any,
-    /// and is told whether no write is open.
+    /// Stops the faults, then asserts that a write succeeds and all nodes converge. In each round `whom` chooses the
+    /// node to send a write to, if any. Its last argument is true if no write is pending.
     ///
     /// # Panics
-    /// If nobody is served in time, or nodes still differ.
+    /// If no write succeeds in time, or the nodes do not converge.
     pub fn calm_down(&mut self, calm: Calm, whom: impl Fn(&Self, u32, bool) -> Option<NodeId>) {
         self.sync_by_hand = false;
         for id in self.ids() {
