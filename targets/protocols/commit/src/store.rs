@@ -31,7 +31,7 @@ impl Store {
     }
 
     /// Annotates a command that acquires a lock object with whether the holder's lease has expired. The lock's home
-    /// judges that by its own clock, which may run fast by `drift_ppm`.
+    /// determines that by its own clock, which may run fast by `drift_ppm`.
     pub(crate) fn complete(&mut self, command: &mut Command, now: Time, drift_ppm: u64) {
         let longer = |lease_ms: u64| lease_ms.saturating_add(lease_ms.saturating_mul(drift_ppm) / 1_000_000);
         if let Command::Steps(steps) = command {
