@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use splitbrain_pbft::generals::{Council, General, Order, lies, oral_messages};
+use splitbrain_pbft::generals::{General, Order, Outcome, oral_messages, random_strategy};
 
 /// More generals send too many messages to read or to search.
 const GENERALS_MAX: usize = 10;
@@ -21,31 +21,37 @@ fn main() -> ExitCode {
             (*generals, *traitors)
         }
         _ => {
-            tell(&format!(
+            print_line(&format!(
                 "Give two numbers: how many generals there are, from 2 to {GENERALS_MAX}, and how many of them are traitors: 4 1"
             ));
             return ExitCode::from(2);
         }
     };
-    tell(&format!(
+    print_line(&format!(
         "{generals} generals, {traitors} of them traitors. The commander, general 1, orders: {ORDER}."
     ));
     let mut last = None;
     for traitors in sets(generals, traitors) {
         for seed in 0..TRIES {
-            let council = oral_messages(generals, traitors.len(), ORDER, &traitors, &mut lies(seed));
-            if !council.agrees(ORDER, &traitors) {
-                show(&council, &traitors);
-                tell("The loyal generals are divided, or disobey a loyal commander.");
+            let outcome = oral_messages(
+                generals,
+                traitors.len(),
+                ORDER,
+                &traitors,
+                &mut random_strategy(seed),
+            );
+            if !outcome.agrees(ORDER, &traitors) {
+                show(&outcome, &traitors);
+                print_line("The loyal generals are divided, or disobey a loyal commander.");
                 return ExitCode::SUCCESS;
             }
-            last = Some((council, traitors.clone()));
+            last = Some((outcome, traitors.clone()));
         }
     }
-    if let Some((council, traitors)) = last {
-        show(&council, &traitors);
+    if let Some((outcome, traitors)) = last {
+        show(&outcome, &traitors);
     }
-    tell(&format!(
+    print_line(&format!(
         "The loyal generals agree, here and in all that was tried: every set of traitors, with {TRIES} rows of lies each."
     ));
     ExitCode::SUCCESS
@@ -57,18 +63,18 @@ fn sets(generals: usize, count: usize) -> impl Iterator<Item = BTreeSet<General>
     all.map(move |bits| (1..=generals).filter(|id| bits >> (id - 1) & 1 == 1).collect())
 }
 
-fn show(council: &Council, traitors: &BTreeSet<General>) {
+fn show(outcome: &Outcome, traitors: &BTreeSet<General>) {
     let mark = |id: &General| if traitors.contains(id) { " (a traitor)" } else { "" };
-    for word in &council.words {
-        let speaker = word.by.last().copied().unwrap_or_default();
-        tell(&format!("  {word}{}", mark(&speaker)));
+    for message in &outcome.messages {
+        let sender = message.path.last().copied().unwrap_or_default();
+        print_line(&format!("  {message}{}", mark(&sender)));
     }
-    for (id, order) in &council.obeyed {
-        tell(&format!("general {id} decides to {order}{}", mark(id)));
+    for (id, order) in &outcome.decisions {
+        print_line(&format!("general {id} decides to {order}{}", mark(id)));
     }
 }
 
 #[expect(clippy::print_stdout, reason = "that is what it is for")]
-fn tell(line: &str) {
+fn print_line(line: &str) {
     println!("{line}");
 }

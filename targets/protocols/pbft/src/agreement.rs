@@ -16,90 +16,90 @@ impl Pbft {
             return;
         }
         if self.execution.done.contains(id) {
-            self.repeat_reply(id);
+            self.resend_reply(id);
             return;
         }
         if self.waiting.note(request, self.now) {
-            self.waiting.unnumbered.push_back(id);
-            self.number_requests();
-            self.accept_offers();
+            self.waiting.unassigned.push_back(id);
+            self.assign_sequence_numbers();
+            self.retry_pre_prepares();
         }
     }
 
     /// At the primary, assigns sequence numbers to pending requests, up to the high water mark.
-    pub(crate) fn number_requests(&mut self) {
-        if !self.leads() {
-            self.waiting.unnumbered.clear();
+    pub(crate) fn assign_sequence_numbers(&mut self) {
+        if !self.is_active_primary() {
+            self.waiting.unassigned.clear();
             return;
         }
-        while self.numbered < self.high_mark()
-            && let Some(id) = self.waiting.unnumbered.pop_front()
+        while self.last_assigned < self.high_water_mark()
+            && let Some(id) = self.waiting.unassigned.pop_front()
         {
             if let Some(request) = self.waiting.get(id).cloned() {
-                self.number(Value::Request(request));
+                self.assign_next(Value::Request(request));
             }
         }
     }
 
-    fn number(&mut self, value: Value) {
-        let seq = self.numbered.next();
-        self.numbered = seq;
+    fn assign_next(&mut self, value: Value) {
+        let seq = self.last_assigned.next();
+        self.last_assigned = seq;
         if let Some(slot) = self.log.slot(seq) {
-            let digest = slot.keep(value.clone());
+            let digest = slot.store(value.clone());
             self.accept(seq, digest);
         }
         self.out.propose(seq, value);
     }
 
     /// Proposes null requests up to the sequence number that a restarted replica needs.
-    pub(crate) fn fill_up_to(&mut self, needed: Seq) {
-        while self.leads() && self.numbered < needed.min(self.high_mark()) {
-            self.number(Value::Null);
+    pub(crate) fn propose_nulls_up_to(&mut self, needed: Seq) {
+        while self.is_active_primary() && self.last_assigned < needed.min(self.high_water_mark()) {
+            self.assign_next(Value::Null);
         }
     }
 
     pub(crate) fn on_pre_prepare(&mut self, from: NodeId, view: View, first: Seq, values: Vec<Value>) {
         let is_of_primary = from == self.size.primary(view) && from != self.id;
-        if !self.active || view != self.view || !is_of_primary || first > self.high_mark() {
+        if !self.active || view != self.view || !is_of_primary || first > self.high_water_mark() {
             return;
         }
         for (seq, value) in (first.0..).map(Seq).zip(values) {
-            if seq > self.high_mark() {
+            if seq > self.high_water_mark() {
                 break;
             }
             let Some(slot) = self.log.slot(seq).filter(|slot| slot.accepted.is_none()) else {
                 continue;
             };
-            let digest = slot.keep(value);
-            slot.offered.get_or_insert(digest);
+            let digest = slot.store(value);
+            slot.pending_pre_prepare.get_or_insert(digest);
             slot.prepares.add(from, digest);
-            self.accept_offer(seq);
+            self.try_accept_pre_prepare(seq);
         }
     }
 
     /// Accepts the primary's pre-prepare if the request is authentic: it came from the client's node, or f + 1 replicas
     /// voted for it, at least one of which is correct.
-    pub(crate) fn accept_offer(&mut self, seq: Seq) {
+    pub(crate) fn try_accept_pre_prepare(&mut self, seq: Seq) {
         let Some(slot) = self.log.get(seq).filter(|slot| slot.accepted.is_none()) else {
             return;
         };
         let Some((digest, value)) = slot
-            .offered
+            .pending_pre_prepare
             .and_then(|digest| Some((digest, slot.value(digest)?)))
         else {
             return;
         };
-        if self.is_known(value, digest) || slot.prepares.count(digest) >= self.size.weak() {
+        if self.is_authentic(value, digest) || slot.prepares.count(digest) >= self.size.weak() {
             self.accept(seq, digest);
         }
     }
 
     /// Retries the pending pre-prepares after a new request has arrived.
-    fn accept_offers(&mut self) {
+    fn retry_pre_prepares(&mut self) {
         let slots = self.log.slots.iter();
-        let open = slots.filter(|(_, slot)| slot.offered.is_some() && slot.accepted.is_none());
+        let open = slots.filter(|(_, slot)| slot.pending_pre_prepare.is_some() && slot.accepted.is_none());
         for seq in open.map(|(seq, _)| *seq).collect::<Vec<_>>() {
-            self.accept_offer(seq);
+            self.try_accept_pre_prepare(seq);
         }
     }
 
@@ -120,10 +120,10 @@ impl Pbft {
         slot.accepted = Some(digest);
         slot.prepares.add(me, digest);
         self.out.record(Record::PrePrepared { seq, view, value });
-        if !self.leads_by_turn() {
+        if !self.is_designated_primary() {
             self.out.prepare((seq, digest));
         }
-        self.look_at(seq);
+        self.check_certificates(seq);
     }
 
     pub(crate) fn on_prepare(&mut self, from: NodeId, view: View, votes: Vec<Vote>) {
@@ -145,20 +145,20 @@ impl Pbft {
             return;
         }
         for (seq, digest) in votes {
-            if seq > self.high_mark() {
+            if seq > self.high_water_mark() {
                 continue;
             }
             if let Some(slot) = self.log.slot(seq) {
                 which(slot).add(from, digest);
-                self.accept_offer(seq);
-                self.look_at(seq);
+                self.try_accept_pre_prepare(seq);
+                self.check_certificates(seq);
             }
         }
         self.advance();
     }
 
     /// Advances a sequence number to prepared, and then to committed, if it has enough votes.
-    pub(crate) fn look_at(&mut self, seq: Seq) {
+    pub(crate) fn check_certificates(&mut self, seq: Seq) {
         let (view, me) = (self.view, self.id);
         let (quorum, counts_all) = (self.quorum(), self.is(Mutant::VotesCountedTwice));
         let to_prepare = quorum - usize::from(self.is(Mutant::PreparedByTwoF) && quorum > 1);

@@ -11,7 +11,7 @@ use crate::requests::Executed;
 use crate::{Mutant, Pbft};
 
 /// The number of checkpoint messages retained per replica.
-const HEARD_MAX: usize = 4;
+const ANNOUNCED_MAX: usize = 4;
 
 /// The replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ pub(crate) struct Checkpoint {
 
 impl Checkpoint {
     /// Returns the chunk at `offset`, labeled as part of checkpoint `seq`.
-    pub(crate) fn piece(&self, seq: Seq, offset: u64, bytes_max: usize) -> Message {
+    pub(crate) fn chunk(&self, seq: Seq, offset: u64, bytes_max: usize) -> Message {
         let size = self.state.len();
         let start = usize::try_from(offset).unwrap_or(usize::MAX).min(size);
         let end = start.saturating_add(bytes_max).min(size);
@@ -46,13 +46,13 @@ impl Checkpoint {
 
 /// An incoming state transfer.
 #[derive(Debug)]
-pub(crate) struct Incoming {
+pub(crate) struct StateTransfer {
     seq: Seq,
     digest: Digest,
     state: Vec<u8>,
     /// The current source, as an index into the replicas that have the checkpoint.
-    turn: usize,
-    asked_at: Time,
+    source: usize,
+    requested_at: Time,
 }
 
 #[derive(Debug, Default)]
@@ -60,10 +60,10 @@ pub(crate) struct Checkpoints {
     /// This replica's checkpoints, starting at the stable one.
     pub(crate) own: BTreeMap<Seq, Checkpoint>,
     /// The latest checkpoints that each replica has announced.
-    heard: BTreeMap<NodeId, BTreeMap<Seq, Digest>>,
+    announced: BTreeMap<NodeId, BTreeMap<Seq, Digest>>,
     /// The executed requests at the time of each snapshot requested from the host.
-    asked_for: BTreeMap<Seq, Executed>,
-    pub(crate) incoming: Option<Incoming>,
+    pending_snapshots: BTreeMap<Seq, Executed>,
+    pub(crate) incoming: Option<StateTransfer>,
 }
 
 impl Checkpoints {
@@ -73,25 +73,25 @@ impl Checkpoints {
     }
 
     fn note(&mut self, node: NodeId, seq: Seq, digest: Digest) {
-        let heard = self.heard.entry(node).or_default();
-        heard.entry(seq).or_insert(digest);
-        if heard.len() > HEARD_MAX {
-            heard.pop_first();
+        let announced = self.announced.entry(node).or_default();
+        announced.entry(seq).or_insert(digest);
+        if announced.len() > ANNOUNCED_MAX {
+            announced.pop_first();
         }
     }
 
     /// The replicas that have announced this checkpoint.
     fn holders(&self, seq: Seq, digest: Digest) -> Vec<NodeId> {
-        let has = |heard: &BTreeMap<Seq, Digest>| heard.get(&seq) == Some(&digest);
-        let holders = self.heard.iter().filter(|(_, heard)| has(heard));
+        let has = |announced: &BTreeMap<Seq, Digest>| announced.get(&seq) == Some(&digest);
+        let holders = self.announced.iter().filter(|(_, announced)| has(announced));
         holders.map(|(id, _)| *id).collect()
     }
 
-    /// The latest checkpoint after `than` that at least `enough` replicas have announced.
-    fn latest(&self, than: Seq, enough: usize) -> Option<(Seq, Digest)> {
-        let all = self.heard.values().flatten().filter(|(seq, _)| **seq > than);
+    /// The latest checkpoint after `than` that at least `threshold` replicas have announced.
+    fn latest(&self, than: Seq, threshold: usize) -> Option<(Seq, Digest)> {
+        let all = self.announced.values().flatten().filter(|(seq, _)| **seq > than);
         let all = all.map(|(seq, digest)| (*seq, *digest));
-        all.filter(|(seq, digest)| self.holders(*seq, *digest).len() >= enough)
+        all.filter(|(seq, digest)| self.holders(*seq, *digest).len() >= threshold)
             .max()
     }
 }
@@ -101,7 +101,7 @@ impl Pbft {
         let seq = self.execution.executed;
         if seq.0.is_multiple_of(self.options.checkpoint_interval) {
             let executed = self.execution.done.clone();
-            self.checkpoints.asked_for.insert(seq, executed);
+            self.checkpoints.pending_snapshots.insert(seq, executed);
             self.out.effect(Effect::TakeSnapshot {
                 version: Version(seq.0),
             });
@@ -110,7 +110,7 @@ impl Pbft {
 
     /// Turns the snapshot that the host has taken into a checkpoint.
     pub(crate) fn on_snapshot(&mut self, seq: Seq, machine: Vec<u8>) {
-        let Some(executed) = self.checkpoints.asked_for.remove(&seq) else {
+        let Some(executed) = self.checkpoints.pending_snapshots.remove(&seq) else {
             return;
         };
         // Skip obsolete checkpoints, but keep the one at the low water mark: few replicas may have it.
@@ -126,7 +126,7 @@ impl Pbft {
             stable: false,
         });
         self.checkpoints.own.insert(seq, Checkpoint { digest, state });
-        self.tell_others_after(&Message::Checkpoint { seq, digest });
+        self.broadcast_after_sync(&Message::Checkpoint { seq, digest });
         self.on_checkpoint(self.id, seq, digest);
     }
 
@@ -136,24 +136,24 @@ impl Pbft {
             return;
         }
         self.checkpoints.note(from, seq, digest);
-        let is_mine = self
+        let is_local = self
             .checkpoints
             .own
             .get(&seq)
             .is_some_and(|own| own.digest == digest);
         let holders = self.checkpoints.holders(seq, digest).len();
-        if is_mine && seq > self.log.stable && holders >= self.size.quorum() {
-            self.build_upon(seq);
+        if is_local && seq > self.log.stable && holders >= self.size.quorum() {
+            self.make_stable(seq);
         }
     }
 
     /// Makes a local checkpoint the stable one, and discards the log up to it.
-    fn build_upon(&mut self, seq: Seq) -> u64 {
+    fn make_stable(&mut self, seq: Seq) -> u64 {
         self.log.prune(seq);
         self.checkpoints.own = self.checkpoints.own.split_off(&seq);
-        self.numbered = self.numbered.max(seq);
+        self.last_assigned = self.last_assigned.max(seq);
         let position = self.rewrite_records();
-        self.number_requests();
+        self.assign_sequence_numbers();
         position
     }
 
@@ -197,7 +197,7 @@ impl Pbft {
     }
 
     /// Restores the state from a local checkpoint. Returns false if it is missing or cannot be decoded.
-    pub(crate) fn begin_with(&mut self, seq: Seq) -> bool {
+    pub(crate) fn restore_checkpoint(&mut self, seq: Seq) -> bool {
         let own = self.checkpoints.own.get(&seq);
         let Some(state) = own.and_then(|own| postcard::from_bytes::<State>(&own.state).ok()) else {
             return false;
@@ -227,29 +227,29 @@ impl Pbft {
     /// If execution has stalled, fetches a checkpoint that f + 1 replicas have announced.
     pub(crate) fn fetch_if_stuck(&mut self) {
         self.drop_outdated_state();
-        let enough = match self.is(Mutant::StateNotChecked) {
+        let threshold = match self.is(Mutant::StateNotChecked) {
             true => 1,
             false => self.size.weak(),
         };
         let since = |time| self.now.micros_since(time);
         let is_stuck = since(self.execution.at) >= self.options.patience_us / 2;
-        let under_way = self.checkpoints.incoming.as_ref();
+        let transfer = self.checkpoints.incoming.as_ref();
         let is_late =
-            under_way.is_none_or(|incoming| since(incoming.asked_at) >= self.options.repeat_after_us);
+            transfer.is_none_or(|incoming| since(incoming.requested_at) >= self.options.repeat_after_us);
         if !is_stuck || !is_late {
             return;
         }
-        let latest = self.checkpoints.latest(self.execution.executed, enough);
+        let latest = self.checkpoints.latest(self.execution.executed, threshold);
         let latest = latest.filter(|(seq, _)| self.needs_state(*seq));
         match &mut self.checkpoints.incoming {
-            Some(incoming) if latest.is_none_or(|(seq, _)| seq <= incoming.seq) => incoming.turn += 1,
+            Some(incoming) if latest.is_none_or(|(seq, _)| seq <= incoming.seq) => incoming.source += 1,
             incoming => {
-                *incoming = latest.map(|(seq, digest)| Incoming {
+                *incoming = latest.map(|(seq, digest)| StateTransfer {
                     seq,
                     digest,
                     state: Vec::new(),
-                    turn: 0,
-                    asked_at: self.now,
+                    source: 0,
+                    requested_at: self.now,
                 });
             }
         }
@@ -261,8 +261,8 @@ impl Pbft {
         let Some(incoming) = &mut self.checkpoints.incoming else {
             return;
         };
-        incoming.asked_at = self.now;
-        let (seq, digest, turn) = (incoming.seq, incoming.digest, incoming.turn);
+        incoming.requested_at = self.now;
+        let (seq, digest, source) = (incoming.seq, incoming.digest, incoming.source);
         let offset = incoming.state.len() as u64;
         let mut holders = self.checkpoints.holders(seq, digest);
         holders.retain(|id| *id != self.id);
@@ -270,21 +270,21 @@ impl Pbft {
             0 => self.checkpoints.incoming = None,
             count => self
                 .out
-                .send(holders[turn % count], Message::Fetch { seq, offset }),
+                .send(holders[source % count], Message::Fetch { seq, offset }),
         }
     }
 
     pub(crate) fn on_fetch(&mut self, from: NodeId, seq: Seq, offset: u64) {
         if let Some(own) = self.checkpoints.own.get(&seq) {
-            let piece = own.piece(seq, offset, self.options.state_piece_bytes);
-            self.out.send(from, piece);
+            let chunk = own.chunk(seq, offset, self.options.state_piece_bytes);
+            self.out.send(from, chunk);
         }
     }
 
     /// Appends a chunk. Installs the checkpoint once it is complete and matches the announced digest.
-    pub(crate) fn on_piece(&mut self, seq: Seq, offset: u64, bytes: &[u8], done: bool) {
+    pub(crate) fn on_chunk(&mut self, seq: Seq, offset: u64, bytes: &[u8], done: bool) {
         self.drop_outdated_state();
-        let is_next = |incoming: &mut Incoming| {
+        let is_next = |incoming: &mut StateTransfer| {
             (incoming.seq, incoming.state.len() as u64) == (seq, offset) && !bytes.is_empty()
         };
         let Some(mut incoming) = self.checkpoints.incoming.take_if(is_next) else {
@@ -296,25 +296,25 @@ impl Pbft {
             self.fetch();
             return;
         }
-        let is_vouched_for = Digest::of_bytes(&incoming.state) == incoming.digest;
-        if !is_vouched_for && !self.is(Mutant::StateNotChecked) {
+        let digest_matches = Digest::of_bytes(&incoming.state) == incoming.digest;
+        if !digest_matches && !self.is(Mutant::StateNotChecked) {
             // Digest mismatch: restart the transfer from the next replica.
             incoming.state.clear();
-            incoming.turn += 1;
+            incoming.source += 1;
             self.checkpoints.incoming = Some(incoming);
             self.fetch();
             return;
         }
-        let Incoming { digest, state, .. } = incoming;
+        let StateTransfer { digest, state, .. } = incoming;
         self.checkpoints.own.insert(seq, Checkpoint { digest, state });
         self.checkpoints.note(self.id, seq, digest);
-        if !self.begin_with(seq) {
+        if !self.restore_checkpoint(seq) {
             self.checkpoints.own.remove(&seq);
             return;
         }
-        self.execution.restored_position = self.build_upon(seq);
-        self.tell_others_after(&Message::Checkpoint { seq, digest });
-        self.pass_requests();
+        self.execution.restored_position = self.make_stable(seq);
+        self.broadcast_after_sync(&Message::Checkpoint { seq, digest });
+        self.mark_skipped_requests();
         self.advance();
     }
 }

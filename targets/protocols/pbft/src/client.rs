@@ -11,63 +11,63 @@ use crate::reads::ReadMode;
 use crate::{Mutant, Pbft};
 
 /// The maximum number of pending requests. Further ones are refused.
-const OPEN_MAX: usize = 1_024;
+const PENDING_MAX: usize = 1_024;
 /// A request is abandoned after this many transmissions without a result.
-const SENT_MAX: u32 = 50;
+const TRANSMISSIONS_MAX: u32 = 50;
 
 /// How a request is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Way {
+enum Mode {
     /// Ordered by the three-phase protocol.
     Ordered(Op),
     /// The read-only optimization: every replica executes the query on its current state.
-    Asked(Vec<u8>),
+    ReadOnly(Vec<u8>),
 }
 
 /// A pending request from a local client.
 #[derive(Debug)]
-struct Open {
-    way: Way,
+struct PendingRequest {
+    mode: Mode,
     /// The time of the last transmission; `sent` counts the transmissions.
     sent_at: Time,
     sent: u32,
-    answers: BTreeMap<NodeId, Vec<u8>>,
+    replies: BTreeMap<NodeId, Vec<u8>>,
     /// A state transfer skipped over this request, so the local replica will not reply to it.
-    is_passed: bool,
+    is_skipped: bool,
 }
 
 /// The requests of local clients.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
-    open: BTreeMap<RequestId, Open>,
+    open: BTreeMap<RequestId, PendingRequest>,
 }
 
 impl Pbft {
     /// Submits a local client's operation for ordering.
     pub(crate) fn submit(&mut self, id: RequestId, op: Op) {
-        self.open(id, Way::Ordered(op));
+        self.open(id, Mode::Ordered(op));
     }
 
     pub(crate) fn start_read(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {
         match mode {
             ReadMode::Log => self.submit(id, Op::Read(query)),
-            ReadMode::ReadOnly => self.open(id, Way::Asked(query)),
-            ReadMode::Local if self.may_show_state() => self.look_up(id, query, Purpose::Local),
+            ReadMode::ReadOnly => self.open(id, Mode::ReadOnly(query)),
+            ReadMode::Local if self.may_serve_reads() => self.query_state(id, query, Purpose::Local),
             ReadMode::Local => self.refuse(id, Refusal::Unavailable),
         }
     }
 
-    fn open(&mut self, id: RequestId, way: Way) {
-        if self.clients.open.len() >= OPEN_MAX {
+    fn open(&mut self, id: RequestId, mode: Mode) {
+        if self.clients.open.len() >= PENDING_MAX {
             self.refuse(id, Refusal::Unavailable);
             return;
         }
-        let open = Open {
-            way,
+        let open = PendingRequest {
+            mode,
             sent_at: self.now,
             sent: 0,
-            answers: BTreeMap::new(),
-            is_passed: false,
+            replies: BTreeMap::new(),
+            is_skipped: false,
         };
         self.clients.open.insert(id, open);
         self.send_request(id);
@@ -79,80 +79,80 @@ impl Pbft {
             return;
         };
         (open.sent_at, open.sent) = (self.now, open.sent + 1);
-        match open.way.clone() {
-            Way::Ordered(op) => {
+        match open.mode.clone() {
+            Mode::Ordered(op) => {
                 let request = Request { id, op };
-                self.tell_others(&Message::Request(request.clone()));
+                self.broadcast(&Message::Request(request.clone()));
                 self.on_request(self.id, request);
             }
-            Way::Asked(query) => {
+            Mode::ReadOnly(query) => {
                 let ask = Message::Ask {
                     id,
                     query: query.clone(),
                 };
-                self.tell_others(&ask);
-                self.on_ask(self.id, id, query);
+                self.broadcast(&ask);
+                self.on_read_only_request(self.id, id, query);
             }
         }
     }
 
     /// Handles a replica's reply to a local client's request.
     pub(crate) fn on_reply(&mut self, from: NodeId, id: RequestId, ordered: bool, result: Vec<u8>) {
-        let believes_first = self.is(Mutant::FirstAnswerBelieved);
+        let accepts_first = self.is(Mutant::FirstAnswerBelieved);
         let Some(open) = self.clients.open.get_mut(&id) else {
             return;
         };
-        if ordered != matches!(open.way, Way::Ordered(_)) {
+        if ordered != matches!(open.mode, Mode::Ordered(_)) {
             return;
         }
-        if believes_first {
-            self.answer(id, result);
+        if accepts_first {
+            self.respond(id, result);
             return;
         }
-        open.answers.entry(from).or_insert(result);
-        self.weigh(id);
+        open.replies.entry(from).or_insert(result);
+        self.check_replies(id);
     }
 
     /// Completes a request once it has enough matching replies.
-    fn weigh(&mut self, id: RequestId) {
+    fn check_replies(&mut self, id: RequestId) {
         let Some(open) = self.clients.open.get(&id) else {
             return;
         };
-        let alike = |result: &Vec<u8>| open.answers.values().filter(|other| *other == result).count();
-        let own = open.answers.get(&self.id);
-        let (enough, believed) = match &open.way {
-            Way::Ordered(_) if open.is_passed => {
-                let enough = self.size.weak();
+        let matching = |result: &Vec<u8>| open.replies.values().filter(|other| *other == result).count();
+        let own = open.replies.get(&self.id);
+        let (threshold, candidate) = match &open.mode {
+            Mode::Ordered(_) if open.is_skipped => {
+                let threshold = self.size.weak();
                 (
-                    enough,
-                    open.answers.values().find(|result| alike(result) >= enough),
+                    threshold,
+                    open.replies.values().find(|result| matching(result) >= threshold),
                 )
             }
-            Way::Ordered(_) => (self.size.weak(), own),
-            Way::Asked(_) => (self.size.present(), own),
+            Mode::Ordered(_) => (self.size.weak(), own),
+            Mode::ReadOnly(_) => (self.size.all_but_faulty(), own),
         };
-        if let Some(result) = believed.filter(|result| alike(result) >= enough).cloned() {
-            self.answer(id, result);
+        if let Some(result) = candidate.filter(|result| matching(result) >= threshold).cloned() {
+            self.respond(id, result);
             return;
         }
-        let differ = own.map_or(0, |own| open.answers.len() - alike(own));
-        if differ > self.size.members().len() - enough
-            && let Way::Asked(query) = open.way.clone()
+        let differ = own.map_or(0, |own| open.replies.len() - matching(own));
+        if differ > self.size.members().len() - threshold
+            && let Mode::ReadOnly(query) = open.mode.clone()
         {
-            self.order_after_all(id, query);
+            self.resubmit_as_ordered(id, query);
         }
     }
 
     /// Resubmits a read-only request as an ordered one, for example when concurrent writes made the replies differ.
-    fn order_after_all(&mut self, id: RequestId, query: Vec<u8>) {
+    fn resubmit_as_ordered(&mut self, id: RequestId, query: Vec<u8>) {
         if let Some(open) = self.clients.open.get_mut(&id) {
-            open.way = Way::Ordered(Op::Read(query));
-            open.answers.clear();
+            open.mode = Mode::Ordered(Op::Read(query));
+            open.replies.clear();
             self.send_request(id);
         }
     }
 
-    pub(crate) fn answer(&mut self, id: RequestId, result: Vec<u8>) {
+    pub(crate) fn respond(&mut self, id: RequestId, result: Vec<u8>) {
         self.clients.open.remove(&id);
         self.out.effect(Effect::Answer {
             id,
@@ -163,41 +163,41 @@ impl Pbft {
     }
 
     /// Retransmits requests that have no result yet, and abandons those that reach the retry limit.
-    pub(crate) fn repeat_requests(&mut self) {
+    pub(crate) fn retransmit_requests(&mut self) {
         let after_us = self.options.repeat_after_us;
         let open = self.clients.open.iter();
         let late = open.filter(|(_, open)| self.now.micros_since(open.sent_at) >= after_us);
-        for (id, way, sent) in late
-            .map(|(id, open)| (*id, open.way.clone(), open.sent))
+        for (id, mode, sent) in late
+            .map(|(id, open)| (*id, open.mode.clone(), open.sent))
             .collect::<Vec<_>>()
         {
-            match way {
-                _ if sent >= SENT_MAX => {
+            match mode {
+                _ if sent >= TRANSMISSIONS_MAX => {
                     self.clients.open.remove(&id);
                     self.refuse(id, Refusal::Unknown);
                 }
-                Way::Asked(query) => self.order_after_all(id, query),
-                Way::Ordered(_) => self.send_request(id),
+                Mode::ReadOnly(query) => self.resubmit_as_ordered(id, query),
+                Mode::Ordered(_) => self.send_request(id),
             }
         }
     }
 
     /// After a state transfer, marks the pending requests that the new state already includes.
-    pub(crate) fn pass_requests(&mut self) {
+    pub(crate) fn mark_skipped_requests(&mut self) {
         let open = self.clients.open.iter_mut();
-        let passed = open
-            .filter(|(id, open)| self.execution.done.contains(**id) && !open.answers.contains_key(&self.id));
-        let ids: Vec<_> = passed
+        let skipped = open
+            .filter(|(id, open)| self.execution.done.contains(**id) && !open.replies.contains_key(&self.id));
+        let ids: Vec<_> = skipped
             .map(|(id, open)| {
-                open.is_passed = true;
+                open.is_skipped = true;
                 *id
             })
             .collect();
-        ids.into_iter().for_each(|id| self.weigh(id));
+        ids.into_iter().for_each(|id| self.check_replies(id));
     }
 
     pub(crate) fn refuse(&mut self, id: RequestId, refusal: Refusal) {
-        debug_assert!(self.is_mine(id), "the node of a client answers it");
+        debug_assert!(self.is_local_request(id), "only the client's node responds to it");
         self.out.effect(Effect::Refuse { id, refusal });
     }
 }

@@ -67,28 +67,28 @@ pub(crate) fn decide(changes: &[(NodeId, ViewChange)], size: &Size, window: u64)
     let within = |seq: &&Seq| **seq > checkpoint.0 && **seq <= checkpoint.0.plus(window);
     let last = prepared.filter(within).max().copied().unwrap_or(checkpoint.0);
     let numbers = (checkpoint.0.0 + 1..=last.0).map(Seq);
-    let mut found: Vec<Found> = numbers
+    let mut choices: Vec<Choice> = numbers
         .map(|seq| value_at(seq, &reports, size))
         .collect::<Option<_>>()?;
     // A faulty replica could claim the highest sequence number, so do not fill trailing gaps with null requests.
-    while found.last() == Some(&Found::Free) {
-        found.pop();
+    while choices.last() == Some(&Choice::Null) {
+        choices.pop();
     }
-    let value = |found| match found {
-        Found::Kept(value) => value,
-        Found::Free => Value::Null,
+    let value = |choice| match choice {
+        Choice::Value(value) => value,
+        Choice::Null => Value::Null,
     };
-    let values = found.into_iter().map(value).collect();
+    let values = choices.into_iter().map(value).collect();
     Some(Decision { checkpoint, values })
 }
 
 /// The decision for one sequence number.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Found {
+enum Choice {
     /// This value may have committed, so the new view keeps it.
-    Kept(Value),
+    Value(Value),
     /// No value can have committed.
-    Free,
+    Null,
 }
 
 /// The latest checkpoint that f + 1 replicas have and that is at or above the low water marks of a quorum.
@@ -100,11 +100,11 @@ fn latest_checkpoint(reports: &[Report<'_>], size: &Size) -> Option<(Seq, Digest
         reports.iter().filter(has).count() >= size.weak()
             && reports.iter().filter(is_below).count() >= size.quorum()
     };
-    known.iter().rev().find(holds).map(|found| **found)
+    known.iter().rev().find(holds).map(|checkpoint| **checkpoint)
 }
 
 /// The decision for `seq`, if these messages determine one.
-fn value_at(seq: Seq, reports: &[Report<'_>], size: &Size) -> Option<Found> {
+fn value_at(seq: Seq, reports: &[Report<'_>], size: &Size) -> Option<Choice> {
     let mut candidates: Vec<_> = reports
         .iter()
         .filter_map(|report| report.prepared.get(&seq))
@@ -112,18 +112,18 @@ fn value_at(seq: Seq, reports: &[Report<'_>], size: &Size) -> Option<Found> {
     candidates.sort_by_key(|(view, digest, _)| (*view, *digest));
     let verifies = |(view, digest, _): &&&(View, Digest, &Value)| {
         let allows = |report: &&Report<'_>| report.allows(seq, *view, *digest);
-        let vouches = |report: &&Report<'_>| {
+        let has_pre_prepared = |report: &&Report<'_>| {
             let last = report.pre_prepared.get(&(seq, *digest));
             last.is_some_and(|last| last >= view)
         };
         reports.iter().filter(allows).count() >= size.quorum()
-            && reports.iter().filter(vouches).count() >= size.weak()
+            && reports.iter().filter(has_pre_prepared).count() >= size.weak()
     };
     if let Some((_, _, value)) = candidates.iter().rev().find(verifies) {
-        return Some(Found::Kept((*value).clone()));
+        return Some(Choice::Value((*value).clone()));
     }
     let is_free = |report: &&Report<'_>| report.stable < seq && !report.prepared.contains_key(&seq);
-    (reports.iter().filter(is_free).count() >= size.quorum()).then_some(Found::Free)
+    (reports.iter().filter(is_free).count() >= size.quorum()).then_some(Choice::Null)
 }
 
 #[cfg(test)]
@@ -144,7 +144,7 @@ mod tests {
         })
     }
 
-    const BEGINNING: (Seq, Digest) = (Seq(0), Digest::NOTHING);
+    const INITIAL_CHECKPOINT: (Seq, Digest) = (Seq(0), Digest::NOTHING);
 
     /// A view-change message from `(sequence number, view, value)` tuples. Prepared values also count as pre-prepared.
     fn report(prepared: &[(u64, u64, u64)], pre_prepared: &[(u64, u64, u64)]) -> ViewChange {
@@ -152,7 +152,7 @@ mod tests {
         ViewChange {
             view: View(9),
             stable: Seq(0),
-            checkpoints: vec![BEGINNING],
+            checkpoints: vec![INITIAL_CHECKPOINT],
             prepared: prepared
                 .iter()
                 .map(|(seq, view, number)| (Seq(*seq), View(*view), value(*number)))
@@ -170,15 +170,15 @@ mod tests {
     }
 
     #[test]
-    fn what_a_quorum_prepared_is_kept_whatever_one_node_says() {
+    fn a_value_prepared_by_a_quorum_survives_one_faulty_message() {
         let honest = report(&[(1, 1, 7)], &[]);
         let kept = Some(vec![value(7)]);
-        for liar in [
+        for faulty in [
             report(&[], &[]),
             report(&[(1, 1, 8)], &[]),
             report(&[(1, 8, 8)], &[]),
         ] {
-            let three = [honest.clone(), honest.clone(), liar];
+            let three = [honest.clone(), honest.clone(), faulty];
             assert!([None, kept.clone()].contains(&decided(&three)));
             let all = [&three[..], std::slice::from_ref(&honest)].concat();
             assert_eq!(decided(&all), kept);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_node_claims_alone_is_not_believed() {
+    fn a_value_claimed_by_one_replica_is_not_selected() {
         let (claim, others) = (report(&[(1, 3, 7)], &[]), report(&[], &[]));
         assert_eq!(decided(&[claim.clone(), others.clone(), others.clone()]), None);
         let all = [claim, others.clone(), others.clone(), others];
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn it_builds_upon_a_state_that_an_honest_node_has() {
+    fn the_starting_checkpoint_needs_a_weak_certificate() {
         let with = |states: &[(u64, &[u8])], stable| {
             let states = states
                 .iter()

@@ -38,7 +38,7 @@ pub(crate) enum Purpose {
     /// An ordered request.
     Ordered,
     /// A read-only request.
-    Asked,
+    ReadOnly,
     /// A local read.
     Local,
 }
@@ -62,7 +62,7 @@ impl Pbft {
         while let Some(value) = self.next_to_execute() {
             self.execution.executed = self.execution.executed.next();
             self.execution.at = self.now;
-            self.changing.failed = 0;
+            self.view_change.failed = 0;
             if let Value::Request(request) = value {
                 self.execute(request);
             }
@@ -102,10 +102,10 @@ impl Pbft {
         let Some(purpose) = self.execution.pending.pop_front() else {
             return;
         };
-        self.lies.note_result(id, &result);
+        self.byzantine.note_result(id, &result);
         match purpose {
-            Purpose::Local => self.answer(id, result),
-            Purpose::Asked => self.reply(id, false, result),
+            Purpose::Local => self.respond(id, result),
+            Purpose::ReadOnly => self.reply(id, false, result),
             Purpose::Ordered => {
                 self.execution.keep_reply(id, result.clone());
                 self.reply(id, true, result);
@@ -117,35 +117,35 @@ impl Pbft {
         if id.node != self.id {
             let reply = Message::Reply { id, ordered, result };
             self.out.send(id.node, reply);
-        } else if self.is_mine(id) {
+        } else if self.is_local_request(id) {
             self.on_reply(self.id, id, ordered, result);
         }
     }
 
     /// Resends the cached reply to a retransmitted request.
-    pub(crate) fn repeat_reply(&mut self, id: RequestId) {
+    pub(crate) fn resend_reply(&mut self, id: RequestId) {
         if let Some(result) = self.execution.replies.get(&id).cloned() {
             self.reply(id, true, result);
         }
     }
 
     /// Handles a read-only request.
-    pub(crate) fn on_ask(&mut self, from: NodeId, id: RequestId, query: Vec<u8>) {
-        if id.node == from && self.may_show_state() && !self.execution.done.contains(id) {
-            self.lies.note_query(id, &query);
-            self.look_up(id, query, Purpose::Asked);
+    pub(crate) fn on_read_only_request(&mut self, from: NodeId, id: RequestId, query: Vec<u8>) {
+        if id.node == from && self.may_serve_reads() && !self.execution.done.contains(id) {
+            self.byzantine.note_query(id, &query);
+            self.query_state(id, query, Purpose::ReadOnly);
         }
     }
 
     /// Queries the current state.
-    pub(crate) fn look_up(&mut self, id: RequestId, query: Vec<u8>, purpose: Purpose) {
+    pub(crate) fn query_state(&mut self, id: RequestId, query: Vec<u8>, purpose: Purpose) {
         self.execution.pending.push_back(purpose);
         self.out.effect(Effect::Read { id, query });
     }
 
     /// Whether reads of the current state are monotonic: everything executed before the last restart has been executed
     /// again, and a crash would not lose the state.
-    pub(crate) fn may_show_state(&self) -> bool {
+    pub(crate) fn may_serve_reads(&self) -> bool {
         let caught_up =
             self.execution.executed >= self.execution.floor || self.is(Mutant::LocalReadAfterRestart);
         caught_up && self.out.is_persisted(self.execution.restored_position)

@@ -34,20 +34,20 @@ pub type General = usize;
 
 /// An oral message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Word {
+pub struct OralMessage {
     /// The relay path: the commander first, the sender last.
-    pub by: Vec<General>,
+    pub path: Vec<General>,
     /// The recipient.
     pub to: General,
     /// The order that it carries.
     pub order: Order,
 }
 
-impl fmt::Display for Word {
+impl fmt::Display for OralMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let speaker = self.by.last().copied().unwrap_or_default();
-        write!(f, "general {speaker} to {}: ", self.to)?;
-        for source in self.by.iter().rev().skip(1) {
+        let sender = self.path.last().copied().unwrap_or_default();
+        write!(f, "general {sender} to {}: ", self.to)?;
+        for source in self.path.iter().rev().skip(1) {
             write!(f, "{source} said ")?;
         }
         write!(f, "{}", self.order)
@@ -56,19 +56,19 @@ impl fmt::Display for Word {
 
 /// The messages and decisions of one run of the algorithm.
 #[derive(Clone, Debug, Default)]
-pub struct Council {
+pub struct Outcome {
     /// All messages, in the order sent.
-    pub words: Vec<Word>,
+    pub messages: Vec<OralMessage>,
     /// Each lieutenant's decision.
-    pub obeyed: BTreeMap<General, Order>,
+    pub decisions: BTreeMap<General, Order>,
 }
 
 /// The state of a run.
-struct Talk<'a> {
+struct Run<'a> {
     traitors: &'a BTreeSet<General>,
     /// Chooses the order that a traitor sends in place of a message.
-    lie: &'a mut dyn FnMut(&Word) -> Order,
-    words: Vec<Word>,
+    lie: &'a mut dyn FnMut(&OralMessage) -> Order,
+    messages: Vec<OralMessage>,
 }
 
 /// Runs OM(`m`) among `generals` generals. `lie` chooses the order in each message that a traitor sends.
@@ -77,91 +77,91 @@ pub fn oral_messages(
     m: usize,
     order: Order,
     traitors: &BTreeSet<General>,
-    lie: &mut dyn FnMut(&Word) -> Order,
-) -> Council {
-    let mut talk = Talk {
+    lie: &mut dyn FnMut(&OralMessage) -> Order,
+) -> Outcome {
+    let mut run = Run {
         traitors,
         lie,
-        words: Vec::new(),
+        messages: Vec::new(),
     };
     let lieutenants: Vec<_> = (2..=generals).collect();
-    let obeyed = talk.command(m, &[1], &lieutenants, order);
-    Council {
-        words: talk.words,
-        obeyed,
+    let decisions = run.command(m, &[1], &lieutenants, order);
+    Outcome {
+        messages: run.messages,
+        decisions,
     }
 }
 
-impl Talk<'_> {
+impl Run<'_> {
     /// Runs OM(`m`) with the last general of the relay path as commander. Returns each lieutenant's decision.
     fn command(
         &mut self,
         m: usize,
-        by: &[General],
+        path: &[General],
         lieutenants: &[General],
         order: Order,
     ) -> BTreeMap<General, Order> {
-        let told: BTreeMap<_, _> = lieutenants
+        let received: BTreeMap<_, _> = lieutenants
             .iter()
-            .map(|to| (*to, self.say(by, *to, order)))
+            .map(|to| (*to, self.send(path, *to, order)))
             .collect();
         if m == 0 {
-            return told;
+            return received;
         }
-        let mut heard: BTreeMap<General, Vec<Order>> =
-            told.iter().map(|(to, order)| (*to, vec![*order])).collect();
-        for (speaker, order) in &told {
-            let others: Vec<_> = lieutenants.iter().copied().filter(|id| id != speaker).collect();
-            let by = [by, &[*speaker]].concat();
-            for (listener, order) in self.command(m - 1, &by, &others, *order) {
-                heard.entry(listener).or_default().push(order);
+        let mut votes: BTreeMap<General, Vec<Order>> =
+            received.iter().map(|(to, order)| (*to, vec![*order])).collect();
+        for (sender, order) in &received {
+            let others: Vec<_> = lieutenants.iter().copied().filter(|id| id != sender).collect();
+            let path = [path, &[*sender]].concat();
+            for (recipient, order) in self.command(m - 1, &path, &others, *order) {
+                votes.entry(recipient).or_default().push(order);
             }
         }
-        heard
+        votes
             .into_iter()
-            .map(|(listener, heard)| (listener, most(&heard)))
+            .map(|(recipient, votes)| (recipient, majority(&votes)))
             .collect()
     }
 
-    fn say(&mut self, by: &[General], to: General, order: Order) -> Order {
-        let by = by.to_vec();
-        let mut word = Word { by, to, order };
-        if word
-            .by
+    fn send(&mut self, path: &[General], to: General, order: Order) -> Order {
+        let path = path.to_vec();
+        let mut message = OralMessage { path, to, order };
+        if message
+            .path
             .last()
-            .is_some_and(|speaker| self.traitors.contains(speaker))
+            .is_some_and(|sender| self.traitors.contains(sender))
         {
-            word.order = (self.lie)(&word);
+            message.order = (self.lie)(&message);
         }
-        let said = word.order;
-        self.words.push(word);
-        said
+        let sent = message.order;
+        self.messages.push(message);
+        sent
     }
 }
 
 /// The majority order, or retreat on a tie.
-fn most(heard: &[Order]) -> Order {
-    let attack = heard.iter().filter(|order| **order == Order::Attack).count();
-    match 2 * attack > heard.len() {
+fn majority(votes: &[Order]) -> Order {
+    let attack = votes.iter().filter(|order| **order == Order::Attack).count();
+    match 2 * attack > votes.len() {
         true => Order::Attack,
         false => Order::Retreat,
     }
 }
 
-impl Council {
+impl Outcome {
     /// Whether all loyal lieutenants obey the same order, and the commander's if he is loyal.
     #[must_use]
     pub fn agrees(&self, order: Order, traitors: &BTreeSet<General>) -> bool {
-        let loyal = self.obeyed.iter().filter(|(id, _)| !traitors.contains(id));
+        let loyal = self.decisions.iter().filter(|(id, _)| !traitors.contains(id));
         let orders: Vec<_> = loyal.map(|(_, order)| *order).collect();
-        let is_one = orders.windows(2).all(|pair| pair[0] == pair[1]);
-        let is_obeyed = traitors.contains(&1) || orders.iter().all(|obeyed| *obeyed == order);
-        is_one && is_obeyed
+        let is_unanimous = orders.windows(2).all(|pair| pair[0] == pair[1]);
+        let is_obeyed = traitors.contains(&1) || orders.iter().all(|decision| *decision == order);
+        is_unanimous && is_obeyed
     }
 }
 
 /// A pseudorandom traitor strategy, determined by `seed`.
-pub fn lies(seed: u64) -> impl FnMut(&Word) -> Order {
+pub fn random_strategy(seed: u64) -> impl FnMut(&OralMessage) -> Order {
     let mut state = seed;
     move |_| {
         // SplitMix64, so that consecutive seeds give unrelated sequences.
@@ -190,41 +190,42 @@ mod tests {
         traitors(generals, m).iter().all(|traitors| {
             (0..tries).all(|seed| {
                 let order = Order::Attack;
-                oral_messages(generals, m, order, traitors, &mut lies(seed)).agrees(order, traitors)
+                oral_messages(generals, m, order, traitors, &mut random_strategy(seed))
+                    .agrees(order, traitors)
             })
         })
     }
 
     #[test]
-    fn one_traitor_is_borne_by_four_generals_whatever_he_says() {
+    fn four_generals_tolerate_one_traitor_with_any_strategy() {
         for traitors in traitors(4, 1) {
             for row in 0..64_u32 {
-                let mut said = 0;
-                let mut lie = |_: &Word| {
-                    said += 1;
-                    match row >> (said - 1) & 1 {
+                let mut sent = 0;
+                let mut lie = |_: &OralMessage| {
+                    sent += 1;
+                    match row >> (sent - 1) & 1 {
                         0 => Order::Attack,
                         _ => Order::Retreat,
                     }
                 };
-                let council = oral_messages(4, 1, Order::Attack, &traitors, &mut lie);
+                let outcome = oral_messages(4, 1, Order::Attack, &traitors, &mut lie);
                 assert!(
-                    council.agrees(Order::Attack, &traitors),
-                    "{traitors:?}: {council:?}"
+                    outcome.agrees(Order::Attack, &traitors),
+                    "{traitors:?}: {outcome:?}"
                 );
-                assert!(said <= 6, "all rows of lies are tried");
+                assert!(sent <= 6, "the strategies are exhaustive");
             }
         }
     }
 
     #[test]
-    fn three_generals_do_not_bear_a_traitor_and_six_not_two() {
+    fn three_m_generals_do_not_tolerate_m_traitors() {
         assert!(!always_agree(3, 1, 100));
         assert!(!always_agree(6, 2, 5_000));
     }
 
     #[test]
-    fn seven_generals_bear_two() {
+    fn seven_generals_tolerate_two_traitors() {
         assert!(always_agree(7, 2, 300));
         assert!(!always_agree(7, 3, 5_000), "but not three");
     }
@@ -232,10 +233,10 @@ mod tests {
     #[test]
     fn without_traitors_all_obey() {
         let nobody = BTreeSet::new();
-        let council = oral_messages(4, 1, Order::Attack, &nobody, &mut |_| Order::Retreat);
-        assert!(council.agrees(Order::Attack, &nobody));
+        let outcome = oral_messages(4, 1, Order::Attack, &nobody, &mut |_| Order::Retreat);
+        assert!(outcome.agrees(Order::Attack, &nobody));
         assert_eq!(
-            council.words.len(),
+            outcome.messages.len(),
             9,
             "three orders, and each is passed on twice"
         );

@@ -43,7 +43,7 @@ impl Inspect for Pbft {
     fn promise(&self) -> Promise {
         Promise {
             term: self.view.0,
-            to_another: !self.leads_by_turn(),
+            to_another: !self.is_designated_primary(),
         }
     }
 

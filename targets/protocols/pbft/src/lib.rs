@@ -63,10 +63,11 @@
 //! | `client`, `requests`, `reads` | The client side, request deduplication, read modes |
 //! | `checkpoints`, `repair` | Checkpoints and state transfer; status messages and retransmission |
 //! | `view_change`, `decision` | View changes and the decision procedure |
-//! | `lies`, `mutants` | Byzantine behavior and deliberate bugs, for testing |
+//! | `byzantine`, `mutants` | Byzantine behavior and deliberate bugs, for testing |
 //! | `options`, `inspect` | Configuration; state for the simulator's invariant checks |
 
 mod agreement;
+mod byzantine;
 mod checkpoints;
 mod client;
 mod decision;
@@ -74,7 +75,6 @@ mod digest;
 mod execution;
 pub mod generals;
 mod inspect;
-mod lies;
 mod log;
 pub mod message;
 mod mutants;

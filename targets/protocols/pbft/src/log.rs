@@ -58,7 +58,7 @@ pub(crate) struct Slot {
     /// The set P: the latest prepared digest and its view.
     pub(crate) prepared: Option<(View, Digest)>,
     /// The primary's pre-prepare in this view, which is not accepted until the request is known to be authentic.
-    pub(crate) offered: Option<Digest>,
+    pub(crate) pending_pre_prepare: Option<Digest>,
     /// The pre-prepare that this replica accepted in this view.
     pub(crate) accepted: Option<Digest>,
     /// The prepare votes in this view.
@@ -79,7 +79,7 @@ impl Slot {
     }
 
     /// Stores a value and returns its digest.
-    pub(crate) fn keep(&mut self, value: Value) -> Digest {
+    pub(crate) fn store(&mut self, value: Value) -> Digest {
         let digest = Digest::of(&value);
         self.values.entry(digest).or_insert(value);
         digest
@@ -97,7 +97,7 @@ impl Slot {
     }
 
     /// Restores the votes that this replica cast in `view` before a restart.
-    pub(crate) fn accept_again(&mut self, view: View, me: NodeId) {
+    pub(crate) fn restore_votes(&mut self, view: View, me: NodeId) {
         if let Some(digest) = self.pre_prepared_in(view) {
             self.accepted = Some(digest);
             self.prepares.add(me, digest);
@@ -109,7 +109,7 @@ impl Slot {
 
     /// Clears the per-view state.
     pub(crate) fn begin_view(&mut self) {
-        (self.offered, self.accepted) = (None, None);
+        (self.pending_pre_prepare, self.accepted) = (None, None);
         (self.prepares, self.commits) = (Votes::default(), Votes::default());
     }
 }
@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_heard_once() {
+    fn only_the_first_vote_of_a_replica_counts() {
         let [a, b] = [&b"a"[..], b"b"].map(Digest::of_bytes);
         let mut votes = Votes::default();
         votes.add(NodeId(1), a);
@@ -178,19 +178,19 @@ mod tests {
         votes.add(NodeId(1), b);
         votes.add(NodeId(2), b);
         assert_eq!((votes.count(a), votes.count(b)), (1, 1));
-        assert_eq!(votes.count_arrived(a), 2, "the planted bug");
+        assert_eq!(votes.count_arrived(a), 2, "duplicates count");
         assert_eq!(votes.of(NodeId(1)), Some(a));
     }
 
     #[test]
-    fn what_a_state_stands_for_is_gone() {
+    fn pruning_discards_slots_up_to_the_checkpoint() {
         let mut log = Log::default();
         for seq in (1..=5).map(Seq) {
             let slot = log.slot(seq).expect("above the mark");
-            let digest = slot.keep(Value::Null);
+            let digest = slot.store(Value::Null);
             slot.committed = Some(digest);
         }
-        assert_eq!(log.committed(Seq(2), Seq(9), 9, 1).len(), 1, "one at least");
+        assert_eq!(log.committed(Seq(2), Seq(9), 9, 1).len(), 1, "at least one");
         assert_eq!(log.committed(Seq(2), Seq(9), 3, 999).len(), 3);
         log.prune(Seq(4));
         assert!(log.slot(Seq(4)).is_none() && log.committed(Seq(4), Seq(9), 9, 999).is_empty());

@@ -49,7 +49,7 @@ impl Output {
     }
 
     /// Batches the buffered pre-prepares and votes into messages to `others`, with at most `most` values in each.
-    pub(crate) fn gather(&mut self, view: View, others: &[NodeId], most: usize) {
+    pub(crate) fn batch_votes(&mut self, view: View, others: &[NodeId], most: usize) {
         let mut messages = Vec::new();
         let mut proposals = std::mem::take(&mut self.proposals).into_iter().peekable();
         while let Some((first, value)) = proposals.next() {
@@ -78,7 +78,7 @@ impl Output {
     }
 
     /// Discards the unsent pre-prepares and votes of a view that has ended.
-    pub(crate) fn forget_votes(&mut self) {
+    pub(crate) fn discard_votes(&mut self) {
         self.proposals.clear();
         self.prepares.clear();
         self.commits.clear();

@@ -3,18 +3,18 @@
 use splitbrain_consensus::{Incarnation, NodeId, RequestId, Setup, Time};
 
 use crate::Mutant;
+use crate::byzantine::ByzantineState;
 use crate::checkpoints::Checkpoints;
 use crate::client::Clients;
 use crate::execution::Execution;
-use crate::lies::Lies;
 use crate::log::Log;
 use crate::message::{Message, Record, Seq, Value, View};
 use crate::options::Options;
 use crate::output::Output;
 use crate::repair::Repair;
-use crate::requests::Waiting;
+use crate::requests::PendingRequests;
 use crate::size::Size;
-use crate::view_change::Changing;
+use crate::view_change::ViewChangeState;
 
 /// The maximum size of the values in one message, in bytes.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 128 * 1024;
@@ -35,15 +35,15 @@ pub struct Pbft {
     /// The log position that makes the current view durable.
     pub(crate) view_position: u64,
     /// At the primary, the last assigned sequence number.
-    pub(crate) numbered: Seq,
+    pub(crate) last_assigned: Seq,
     pub(crate) log: Log,
-    pub(crate) waiting: Waiting,
+    pub(crate) waiting: PendingRequests,
     pub(crate) execution: Execution,
     pub(crate) checkpoints: Checkpoints,
-    pub(crate) changing: Changing,
+    pub(crate) view_change: ViewChangeState,
     pub(crate) repair: Repair,
     pub(crate) clients: Clients,
-    pub(crate) lies: Lies,
+    pub(crate) byzantine: ByzantineState,
     pub(crate) out: Output,
 }
 
@@ -58,15 +58,15 @@ impl Pbft {
             view: View(1),
             active: true,
             view_position: 0,
-            numbered: Seq(0),
+            last_assigned: Seq(0),
             log: Log::default(),
-            waiting: Waiting::default(),
+            waiting: PendingRequests::default(),
             execution: Execution::default(),
             checkpoints: Checkpoints::default(),
-            changing: Changing::new(now),
+            view_change: ViewChangeState::new(now),
             repair: Repair::new(now),
             clients: Clients::default(),
-            lies: Lies::default(),
+            byzantine: ByzantineState::default(),
             out: Output::new(),
         };
         node.execution.at = now;
@@ -88,7 +88,7 @@ impl Pbft {
             Record::View(view) => self.view = self.view.max(view),
             Record::PrePrepared { seq, view, value } => {
                 if let Some(slot) = self.log.slot(seq) {
-                    let digest = slot.keep(value);
+                    let digest = slot.store(value);
                     let last = slot.pre_prepared.entry(digest).or_default();
                     *last = view.max(*last);
                 }
@@ -100,7 +100,7 @@ impl Pbft {
             }
             Record::Learned { seq, value } => {
                 if let Some(slot) = self.log.slot(seq) {
-                    slot.committed = Some(slot.keep(value));
+                    slot.committed = Some(slot.store(value));
                 }
             }
             Record::Checkpoint { seq, state, stable } => self.replay_checkpoint(seq, state, stable),
@@ -111,21 +111,24 @@ impl Pbft {
     /// restarted primary resigns, because it may not remember every message that it sent.
     fn rejoin(&mut self) {
         self.active = self.view == View(1);
-        self.changing.resigns = self.leads_by_turn();
+        self.view_change.resigns = self.is_designated_primary();
         if let Some(restored) = self.checkpoints.newest() {
-            self.begin_with(restored);
+            self.restore_checkpoint(restored);
         }
         let (view, executed) = (self.view, self.execution.executed);
         let me = self.id;
         for slot in self.log.slots.values_mut() {
-            slot.accept_again(view, me);
+            slot.restore_votes(view, me);
         }
-        let is_whole = |seq: &Seq| {
+        let is_prepared_or_committed = |seq: &Seq| {
             let slot = self.log.get(*seq);
             slot.is_some_and(|slot| slot.committed.is_some() || slot.prepared.is_some())
         };
         let numbers = (executed.0 + 1..).map(Seq);
-        self.execution.floor = numbers.take_while(is_whole).last().unwrap_or(executed);
+        self.execution.floor = numbers
+            .take_while(is_prepared_or_committed)
+            .last()
+            .unwrap_or(executed);
         self.advance();
     }
 
@@ -134,13 +137,13 @@ impl Pbft {
     }
 
     /// Whether this replica is the designated primary of the current view.
-    pub(crate) fn leads_by_turn(&self) -> bool {
+    pub(crate) fn is_designated_primary(&self) -> bool {
         self.size.primary(self.view) == self.id
     }
 
     /// Whether this replica is acting as primary: the view is active and it has not resigned.
-    pub(crate) fn leads(&self) -> bool {
-        self.active && self.leads_by_turn() && !self.changing.resigns
+    pub(crate) fn is_active_primary(&self) -> bool {
+        self.active && self.is_designated_primary() && !self.view_change.resigns
     }
 
     /// The quorum size, which one mutant reduces.
@@ -157,12 +160,12 @@ impl Pbft {
     }
 
     /// The high water mark: the highest sequence number that may be used.
-    pub(crate) fn high_mark(&self) -> Seq {
+    pub(crate) fn high_water_mark(&self) -> Seq {
         self.log.stable.plus(self.window())
     }
 
     /// Whether the request is from a client of this incarnation of this node.
-    pub(crate) fn is_mine(&self, id: RequestId) -> bool {
+    pub(crate) fn is_local_request(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }
 
@@ -171,13 +174,13 @@ impl Pbft {
         others.copied().collect()
     }
 
-    pub(crate) fn tell_others(&mut self, message: &Message) {
+    pub(crate) fn broadcast(&mut self, message: &Message) {
         for id in self.others() {
             self.out.send(id, message.clone());
         }
     }
 
-    pub(crate) fn tell_others_after(&mut self, message: &Message) {
+    pub(crate) fn broadcast_after_sync(&mut self, message: &Message) {
         for id in self.others() {
             self.out.send_after(id, message.clone());
         }
@@ -185,11 +188,11 @@ impl Pbft {
 
     /// Whether a value is safe to accept: it is null, it came directly from the client's node, or it was already
     /// executed and will be skipped.
-    pub(crate) fn is_known(&self, value: &Value, digest: crate::Digest) -> bool {
+    pub(crate) fn is_authentic(&self, value: &Value, digest: crate::Digest) -> bool {
         match value {
             Value::Null => true,
             Value::Request(request) => {
-                self.waiting.is_asked_for(request.id, digest)
+                self.waiting.was_received(request.id, digest)
                     || self.execution.done.contains(request.id)
                     || self.is(Mutant::RequestNotChecked)
             }

@@ -25,7 +25,7 @@ impl Protocol for Pbft {
     fn tick(&mut self, now: Time) {
         self.now = self.now.max(now);
         if self.now >= self.repair.next_heartbeat {
-            self.beat();
+            self.heartbeat();
         }
     }
 
@@ -45,9 +45,9 @@ impl Protocol for Pbft {
             Message::Commit { view, votes } => self.on_commit(from, view, votes),
             Message::Checkpoint { seq, digest } => self.on_checkpoint(from, seq, digest),
             Message::ViewChange(change) => self.on_view_change(from, change),
-            Message::Vouch { view, seen } => self.on_vouch(from, view, seen),
+            Message::Vouch { view, seen } => self.on_view_change_ack(from, view, seen),
             Message::NewView(new_view) => self.on_new_view(from, new_view),
-            Message::Standing(standing) => self.on_standing(from, standing),
+            Message::Standing(standing) => self.on_status(from, standing),
             Message::Learned { first, values } => self.on_learned(from, first, values),
             Message::Fetch { seq, offset } => self.on_fetch(from, seq, offset),
             Message::Piece {
@@ -55,8 +55,8 @@ impl Protocol for Pbft {
                 offset,
                 bytes,
                 done,
-            } => self.on_piece(seq, offset, &bytes, done),
-            Message::Ask { id, query } => self.on_ask(from, id, query),
+            } => self.on_chunk(seq, offset, &bytes, done),
+            Message::Ask { id, query } => self.on_read_only_request(from, id, query),
             Message::Reply { id, ordered, result } => self.on_reply(from, id, ordered, result),
         }
     }
@@ -86,7 +86,7 @@ impl Protocol for Pbft {
     fn change_members(&mut self, mut members: Vec<NodeId>) -> bool {
         members.sort_unstable();
         members.dedup();
-        self.leads() && members == self.size.members()
+        self.is_active_primary() && members == self.size.members()
     }
 
     fn members(&self) -> Members {
@@ -99,23 +99,23 @@ impl Protocol for Pbft {
 
     /// A primary can only resign, and the view number determines its successor.
     fn transfer_leadership(&mut self, to: NodeId) -> bool {
-        let is_next = self.leads() && self.size.primary(self.view.next()) == to;
-        self.changing.resigns |= is_next;
+        let is_next = self.is_active_primary() && self.size.primary(self.view.next()) == to;
+        self.view_change.resigns |= is_next;
         is_next
     }
 
     fn ready(&mut self) -> Ready<Message, Record> {
         let others = self.others();
         self.out
-            .gather(self.view, &others, self.options.message_values_max);
+            .batch_votes(self.view, &others, self.options.message_values_max);
         self.out.take()
     }
 
     fn status(&self) -> Status {
-        let leads = self.leads() && self.out.is_persisted(self.view_position);
+        let is_active_primary = self.is_active_primary() && self.out.is_persisted(self.view_position);
         let (role, leader) = match self.active {
-            _ if leads => (Role::Leader, Some(self.id)),
-            true if !self.leads_by_turn() => (Role::Follower, Some(self.size.primary(self.view))),
+            _ if is_active_primary => (Role::Leader, Some(self.id)),
+            true if !self.is_designated_primary() => (Role::Follower, Some(self.size.primary(self.view))),
             _ => (Role::Candidate, None),
         };
         Status {

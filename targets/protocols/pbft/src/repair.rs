@@ -11,7 +11,7 @@ use crate::message::{Message, Seq, Standing, Value, View, Vote};
 use crate::pbft::MESSAGE_BYTES_MAX;
 
 /// A pending request expires after this many retransmission intervals without a retransmission.
-const FORGET_AFTER_REPEATS: u64 = 5;
+const EXPIRY_INTERVALS: u64 = 5;
 /// The maximum number of committed values sent to a lagging replica at once.
 const LEARNED_MAX: usize = 256;
 
@@ -34,44 +34,45 @@ impl Repair {
     /// The peers that suspect the primary of `view`.
     pub(crate) fn suspecting(&self, view: View) -> Vec<NodeId> {
         let others = self.others.iter();
-        let suspecting = others.filter(|(_, standing)| standing.view == view && standing.suspects);
+        let suspecting = others.filter(|(_, status)| status.view == view && status.suspects);
         suspecting.map(|(id, _)| *id).collect()
     }
 
     /// The number of peers that are active in `view` with this new-view message.
-    pub(crate) fn began_with(&self, view: View, new_view: Digest) -> usize {
-        let is_in = |standing: &&Standing| {
-            standing.view == view && standing.active && standing.new_view == Some(new_view)
-        };
+    pub(crate) fn count_with_new_view(&self, view: View, new_view: Digest) -> usize {
+        let is_in =
+            |status: &&Standing| status.view == view && status.active && status.new_view == Some(new_view);
         self.others.values().filter(is_in).count()
     }
 }
 
 impl Pbft {
     /// Runs the periodic tasks.
-    pub(crate) fn beat(&mut self) {
+    pub(crate) fn heartbeat(&mut self) {
         let interval_us = self.options.heartbeat_interval_us;
         self.repair.next_heartbeat = self.now.plus_micros(interval_us);
-        let forget_after_us = FORGET_AFTER_REPEATS * self.options.repeat_after_us;
-        self.repeat_requests();
-        self.waiting.drop_unheard(self.now, forget_after_us);
-        self.leave_if_suspected();
-        self.report_if_left_alone();
-        self.give_up_waiting();
+        let expiry_us = EXPIRY_INTERVALS * self.options.repeat_after_us;
+        self.retransmit_requests();
+        self.waiting.drop_expired(self.now, expiry_us);
+        self.change_view_if_suspected();
+        self.send_view_change_after_restart();
+        self.check_new_view_timeout();
         self.fetch_if_stuck();
-        self.fill_up_to(self.execution.floor);
-        if !self.active && self.has_reported() {
-            self.report();
-            self.vouch();
+        self.propose_nulls_up_to(self.execution.floor);
+        if !self.active && self.has_sent_view_change() {
+            self.send_view_change();
+            self.send_view_change_ack();
         }
-        self.tell_others(&Message::Standing(self.standing()));
+        self.broadcast(&Message::Standing(self.status_message()));
     }
 
-    fn standing(&self) -> Standing {
+    fn status_message(&self) -> Standing {
         let Self {
-            execution, changing, ..
+            execution,
+            view_change,
+            ..
         } = self;
-        let new_view = changing.new_view.as_ref().filter(|_| self.active);
+        let new_view = view_change.new_view.as_ref().filter(|_| self.active);
         Standing {
             view: self.view,
             active: self.active,
@@ -86,32 +87,32 @@ impl Pbft {
         }
     }
 
-    pub(crate) fn on_standing(&mut self, from: NodeId, standing: Standing) {
-        let before = self.repair.others.insert(from, standing);
-        if standing.view < self.view {
-            self.forget_vouches_of(from);
+    pub(crate) fn on_status(&mut self, from: NodeId, status: Standing) {
+        let before = self.repair.others.insert(from, status);
+        if status.view < self.view {
+            self.discard_acks_of(from);
         }
-        self.leave_if_suspected();
-        self.begin_if_proven();
-        self.fill_up_to(standing.needs);
+        self.change_view_if_suspected();
+        self.try_start_view();
+        self.propose_nulls_up_to(status.needs);
         // A small lag may only be messages in flight.
-        let is_stuck = before.is_some_and(|before| before.executed == standing.executed);
-        let lacks = self.execution.executed.0.saturating_sub(standing.executed.0);
-        if is_stuck || lacks > LEARNED_MAX as u64 {
-            self.help(from, &standing);
+        let is_stuck = before.is_some_and(|before| before.executed == status.executed);
+        let lag = self.execution.executed.0.saturating_sub(status.executed.0);
+        if is_stuck || lag > LEARNED_MAX as u64 {
+            self.retransmit_to(from, &status);
         }
     }
 
     /// Retransmits what a lagging replica is missing.
-    fn help(&mut self, to: NodeId, standing: &Standing) {
-        let is_outside = standing.view < self.view || standing.view == self.view && !standing.active;
+    fn retransmit_to(&mut self, to: NodeId, status: &Standing) {
+        let is_outside = status.view < self.view || status.view == self.view && !status.active;
         if is_outside
             && self.active
-            && let Some((_, new_view)) = &self.changing.new_view
+            && let Some((_, new_view)) = &self.view_change.new_view
         {
             self.out.send(to, Message::NewView(new_view.clone()));
         }
-        let first = standing.executed.next();
+        let first = status.executed.next();
         let executed = self.execution.executed;
         if first > self.log.stable && first <= executed {
             let values = self
@@ -119,21 +120,21 @@ impl Pbft {
                 .committed(first, executed, LEARNED_MAX, MESSAGE_BYTES_MAX);
             self.out.send(to, Message::Learned { first, values });
         }
-        for (seq, own) in self.checkpoints.own.range(standing.stable.next()..) {
+        for (seq, own) in self.checkpoints.own.range(status.stable.next()..) {
             let (seq, digest) = (*seq, own.digest);
             self.out.send_after(to, Message::Checkpoint { seq, digest });
         }
-        if self.active && standing.view == self.view && standing.active {
-            self.repeat_votes(to, first);
+        if self.active && status.view == self.view && status.active {
+            self.retransmit_votes(to, first);
         }
     }
 
     /// Retransmits this replica's pre-prepares and votes in the current view, starting at `first`.
-    fn repeat_votes(&mut self, to: NodeId, first: Seq) {
+    fn retransmit_votes(&mut self, to: NodeId, first: Seq) {
         let (view, most) = (self.view, self.options.message_values_max);
         let first = first.max(self.log.stable.next());
         let slots = || self.log.slots.range(first..).take(most);
-        if self.leads_by_turn() {
+        if self.is_designated_primary() {
             let accepted = |seq| {
                 let slot = self.log.get(Seq(seq))?;
                 slot.value(slot.accepted?).cloned()
@@ -174,13 +175,13 @@ impl Pbft {
             return;
         }
         for (seq, value) in (first.0..=end.0).map(Seq).zip(values) {
-            let enough = self.size.weak();
+            let threshold = self.size.weak();
             let Some(slot) = self.log.slot(seq).filter(|slot| slot.committed.is_none()) else {
                 continue;
             };
-            let digest = slot.keep(value);
+            let digest = slot.store(value);
             slot.learned.add(from, digest);
-            if slot.learned.count(digest) >= enough {
+            if slot.learned.count(digest) >= threshold {
                 self.commit(seq, digest);
             }
         }

@@ -61,30 +61,30 @@ impl Executed {
 
 /// A request that was received from the client's node and is not yet executed.
 #[derive(Clone, Debug)]
-pub(crate) struct Known {
+pub(crate) struct PendingRequest {
     pub(crate) request: Request,
     digest: Digest,
     /// When it was first received.
     pub(crate) since: Time,
     /// When it was last received.
-    heard_at: Time,
+    received_at: Time,
 }
 
 /// The requests awaiting execution.
 #[derive(Debug, Default)]
-pub(crate) struct Waiting {
-    known: BTreeMap<RequestId, Known>,
+pub(crate) struct PendingRequests {
+    pending: BTreeMap<RequestId, PendingRequest>,
     by_node: BTreeMap<NodeId, usize>,
     /// At the primary, the requests that have no sequence number yet.
-    pub(crate) unnumbered: VecDeque<RequestId>,
+    pub(crate) unassigned: VecDeque<RequestId>,
 }
 
-impl Waiting {
+impl PendingRequests {
     /// Records a request received from the client's node. Returns whether it was added.
     pub(crate) fn note(&mut self, request: Request, now: Time) -> bool {
         let id = request.id;
-        if let Some(known) = self.known.get_mut(&id) {
-            known.heard_at = now;
+        if let Some(pending) = self.pending.get_mut(&id) {
+            pending.received_at = now;
             return false;
         }
         let count = self.by_node.entry(id.node).or_default();
@@ -93,28 +93,30 @@ impl Waiting {
         }
         *count += 1;
         let digest = Digest::of(&Value::Request(request.clone()));
-        let known = Known {
+        let pending = PendingRequest {
             request,
             digest,
             since: now,
-            heard_at: now,
+            received_at: now,
         };
-        self.known.insert(id, known);
+        self.pending.insert(id, pending);
         true
     }
 
     /// Whether exactly this request was received from the client's node.
-    pub(crate) fn is_asked_for(&self, id: RequestId, digest: Digest) -> bool {
-        self.known.get(&id).is_some_and(|known| known.digest == digest)
+    pub(crate) fn was_received(&self, id: RequestId, digest: Digest) -> bool {
+        self.pending
+            .get(&id)
+            .is_some_and(|pending| pending.digest == digest)
     }
 
     pub(crate) fn get(&self, id: RequestId) -> Option<&Request> {
-        self.known.get(&id).map(|known| &known.request)
+        self.pending.get(&id).map(|pending| &pending.request)
     }
 
     /// Removes an executed or expired request.
     pub(crate) fn remove(&mut self, id: RequestId) {
-        if self.known.remove(&id).is_some()
+        if self.pending.remove(&id).is_some()
             && let Some(count) = self.by_node.get_mut(&id.node)
         {
             *count -= 1;
@@ -122,9 +124,9 @@ impl Waiting {
     }
 
     /// Drops requests that were not retransmitted within `after_us`, since their clients are gone.
-    pub(crate) fn drop_unheard(&mut self, now: Time, after_us: u64) {
-        let known = self.known.iter();
-        let gone = known.filter(|(_, known)| now.micros_since(known.heard_at) > after_us);
+    pub(crate) fn drop_expired(&mut self, now: Time, after_us: u64) {
+        let pending = self.pending.iter();
+        let gone = pending.filter(|(_, pending)| now.micros_since(pending.received_at) > after_us);
         for id in gone.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.remove(id);
         }
@@ -132,12 +134,12 @@ impl Waiting {
 
     /// The arrival time of the oldest pending request.
     pub(crate) fn oldest(&self) -> Option<Time> {
-        self.known.values().map(|known| known.since).min()
+        self.pending.values().map(|pending| pending.since).min()
     }
 
     /// The IDs of all pending requests.
     pub(crate) fn ids(&self) -> impl Iterator<Item = RequestId> + '_ {
-        self.known.keys().copied()
+        self.pending.keys().copied()
     }
 
     /// Drops the requests that a restored checkpoint already includes.
@@ -161,16 +163,16 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_executed_once_and_never_after_its_life() {
+    fn a_request_is_executed_once_and_not_after_a_later_incarnation() {
         let mut executed = Executed::default();
         assert!(executed.take(id(1, 7)) && executed.take(id(1, 5)));
         assert!(!executed.take(id(1, 7)) && !executed.take(id(1, 5)));
-        assert!(executed.take(id(2, 5)), "of another life");
+        assert!(executed.take(id(2, 5)), "a new incarnation");
         assert!(!executed.take(id(1, 9)), "its client is gone");
     }
 
     #[test]
-    fn what_is_too_old_to_be_remembered_is_not_executed() {
+    fn a_request_older_than_the_deduplication_window_is_rejected() {
         let mut executed = Executed::default();
         let many = 2 + REMEMBERED_MAX as u64;
         assert!((2..=many).all(|seq| executed.take(id(1, seq))));
@@ -178,15 +180,15 @@ mod tests {
     }
 
     #[test]
-    fn a_request_waits_as_long_as_somebody_asks_for_it() {
-        let mut waiting = Waiting::default();
+    fn a_pending_request_expires_unless_it_is_retransmitted() {
+        let mut waiting = PendingRequests::default();
         let request = |seq| Request {
             id: id(1, seq),
             op: Op::Write(vec![1]),
         };
         assert!(waiting.note(request(1), Time(0)) && waiting.note(request(2), Time(10)));
         assert!(!waiting.note(request(1), Time(100)), "a repetition");
-        waiting.drop_unheard(Time(110), 50);
+        waiting.drop_expired(Time(110), 50);
         assert!(waiting.get(id(1, 1)).is_some() && waiting.get(id(1, 2)).is_none());
         assert_eq!(waiting.oldest(), Some(Time(0)));
     }

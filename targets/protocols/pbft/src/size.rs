@@ -45,7 +45,7 @@ impl Size {
 
     /// n − f: the most replies that a node can wait for.
     #[must_use]
-    pub fn present(&self) -> usize {
+    pub fn all_but_faulty(&self) -> usize {
         self.members.len() - self.traitors()
     }
 
@@ -66,15 +66,15 @@ mod tests {
     }
 
     #[test]
-    fn quorums_share_an_honest_node_and_can_be_had_without_the_liars() {
+    fn quorums_intersect_in_a_correct_replica_and_are_available() {
         for nodes in 1..=31 {
             let (size, n) = (size(nodes), usize::from(nodes));
             assert!(2 * size.quorum() - n > size.traitors(), "{n} nodes");
-            assert!(size.present() >= size.quorum(), "{n} nodes");
+            assert!(size.all_but_faulty() >= size.quorum(), "{n} nodes");
         }
         let figures = |nodes| {
             let size = size(nodes);
-            (size.traitors(), size.quorum(), size.weak(), size.present())
+            (size.traitors(), size.quorum(), size.weak(), size.all_but_faulty())
         };
         assert_eq!(figures(4), (1, 3, 2, 3));
         assert_eq!(figures(7), (2, 5, 3, 5));
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn members_lead_in_turns() {
+    fn the_primary_rotates() {
         let size = size(4);
         let led: Vec<_> = (1..=5).map(|view| size.primary(View(view)).0).collect();
         assert_eq!(led, [1, 2, 3, 4, 1]);

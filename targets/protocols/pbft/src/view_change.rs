@@ -18,12 +18,12 @@ use crate::message::{Message, NewView, Record, Seq, Value, View, ViewChange};
 use crate::{Mutant, Pbft};
 
 /// The maximum number of times that the view-change timeout doubles.
-const DOUBLED_MAX: u32 = 4;
+const DOUBLINGS_MAX: u32 = 4;
 /// A request that waits this many timeouts makes the primary suspect, even if it serves other requests.
-const NEGLECTED_AFTER: u64 = 4;
+const STARVATION_TIMEOUTS: u64 = 4;
 
 #[derive(Debug)]
-pub(crate) struct Changing {
+pub(crate) struct ViewChangeState {
     /// The number of consecutive views that executed nothing.
     pub(crate) failed: u32,
     /// When this replica entered its view, active or pending.
@@ -31,15 +31,15 @@ pub(crate) struct Changing {
     /// Whether this replica is the view's primary and has resigned.
     pub(crate) resigns: bool,
     /// Whether this replica has sent its view-change message for this view.
-    has_reported: bool,
+    has_sent_view_change: bool,
     /// When a quorum of view-change messages for this view or later ones was reached.
-    is_due_since: Option<Time>,
+    quorum_since: Option<Time>,
     /// The latest view-change message from each replica.
-    reports: BTreeMap<NodeId, (Digest, ViewChange)>,
+    view_changes: BTreeMap<NodeId, (Digest, ViewChange)>,
     /// The view-change messages that each replica has acknowledged, and their view.
-    vouched: BTreeMap<NodeId, (View, BTreeMap<NodeId, Digest>)>,
+    acknowledged: BTreeMap<NodeId, (View, BTreeMap<NodeId, Digest>)>,
     /// The new-view messages for views that have not started here, by sender.
-    offers: BTreeMap<NodeId, Offer>,
+    pending_new_views: BTreeMap<NodeId, PendingNewView>,
     /// At the primary, the last set of view-change messages that did not suffice for a decision.
     undecided: Vec<(NodeId, Digest)>,
     /// The new-view message that started this view.
@@ -48,70 +48,75 @@ pub(crate) struct Changing {
 
 /// A received new-view message that is not yet verified.
 #[derive(Debug)]
-struct Offer {
+struct PendingNewView {
     digest: Digest,
     new_view: NewView,
     /// The digests of its view-change messages, in order.
-    reports: Vec<Digest>,
+    view_changes: Vec<Digest>,
 }
 
-impl Changing {
+impl ViewChangeState {
     pub(crate) fn new(now: Time) -> Self {
         Self {
             failed: 0,
             began: now,
             resigns: false,
-            has_reported: false,
-            is_due_since: None,
-            reports: BTreeMap::new(),
-            vouched: BTreeMap::new(),
-            offers: BTreeMap::new(),
+            has_sent_view_change: false,
+            quorum_since: None,
+            view_changes: BTreeMap::new(),
+            acknowledged: BTreeMap::new(),
+            pending_new_views: BTreeMap::new(),
             undecided: Vec::new(),
             new_view: None,
         }
     }
 
     /// The number of replicas that acknowledged a view-change message.
-    fn vouchers(&self, view: View, sender: NodeId, digest: Digest) -> usize {
-        let vouches = |(of, seen): &&(View, BTreeMap<NodeId, Digest>)| {
+    fn ack_count(&self, view: View, sender: NodeId, digest: Digest) -> usize {
+        let acknowledges = |(of, seen): &&(View, BTreeMap<NodeId, Digest>)| {
             *of == view && seen.get(&sender) == Some(&digest)
         };
-        self.vouched.values().filter(vouches).count()
+        self.acknowledged.values().filter(acknowledges).count()
     }
 
     /// The digests of the view-change messages received for `view`.
     fn seen(&self, view: View) -> BTreeMap<NodeId, Digest> {
-        let reports = self.reports.iter().filter(|(_, (_, change))| change.view == view);
-        reports.map(|(sender, (digest, _))| (*sender, *digest)).collect()
+        let view_changes = self
+            .view_changes
+            .iter()
+            .filter(|(_, (_, change))| change.view == view);
+        view_changes
+            .map(|(sender, (digest, _))| (*sender, *digest))
+            .collect()
     }
 }
 
 impl Pbft {
-    pub(crate) fn has_reported(&self) -> bool {
-        self.changing.has_reported
+    pub(crate) fn has_sent_view_change(&self) -> bool {
+        self.view_change.has_sent_view_change
     }
 
-    fn patience_us(&self) -> u64 {
-        self.options.patience_us << self.changing.failed.min(DOUBLED_MAX)
+    fn timeout_us(&self) -> u64 {
+        self.options.patience_us << self.view_change.failed.min(DOUBLINGS_MAX)
     }
 
     /// Whether this replica suspects the primary.
     pub(crate) fn suspects(&self) -> bool {
         if !self.active {
             // A view change is already in progress, but a restarted primary will never start its view.
-            return self.changing.resigns;
+            return self.view_change.resigns;
         }
-        let (patience_us, since) = (self.patience_us(), |time| self.now.micros_since(time));
-        let here_for_us = since(self.changing.began);
-        let waits_us = self.waiting.oldest().map_or(0, since).min(here_for_us);
+        let (timeout_us, since) = (self.timeout_us(), |time| self.now.micros_since(time));
+        let in_view_us = since(self.view_change.began);
+        let waits_us = self.waiting.oldest().map_or(0, since).min(in_view_us);
         let idle_us = since(self.execution.at);
-        self.changing.resigns
-            || waits_us >= patience_us && idle_us >= patience_us
-            || waits_us >= NEGLECTED_AFTER * patience_us
+        self.view_change.resigns
+            || waits_us >= timeout_us && idle_us >= timeout_us
+            || waits_us >= STARVATION_TIMEOUTS * timeout_us
     }
 
     /// Starts a view change if f + 1 replicas suspect the primary, or the primary resigns.
-    pub(crate) fn leave_if_suspected(&mut self) {
+    pub(crate) fn change_view_if_suspected(&mut self) {
         let view = self.view;
         let others = self.repair.suspecting(view);
         let own = self.suspects().then_some(self.id);
@@ -123,28 +128,28 @@ impl Pbft {
     }
 
     /// After a restart, sends a view-change message for the recovered view if no new-view message arrives in time.
-    pub(crate) fn report_if_left_alone(&mut self) {
-        let is_told = self.active || self.changing.has_reported;
-        if !is_told && self.now.micros_since(self.changing.began) >= self.patience_us() {
-            self.changing.has_reported = true;
-            self.report();
-            self.vouch();
+    pub(crate) fn send_view_change_after_restart(&mut self) {
+        let is_handled = self.active || self.view_change.has_sent_view_change;
+        if !is_handled && self.now.micros_since(self.view_change.began) >= self.timeout_us() {
+            self.view_change.has_sent_view_change = true;
+            self.send_view_change();
+            self.send_view_change_ack();
         }
     }
 
     /// Moves to the next view if a quorum sent view-change messages but the new primary has not started the view in
     /// time.
-    pub(crate) fn give_up_waiting(&mut self) {
-        if self.active || !self.changing.has_reported {
+    pub(crate) fn check_new_view_timeout(&mut self) {
+        if self.active || !self.view_change.has_sent_view_change {
             return;
         }
         let wants = |(_, change): &&(Digest, ViewChange)| change.view >= self.view;
-        if self.changing.reports.values().filter(wants).count() < self.size.quorum() {
-            self.changing.is_due_since = None;
+        if self.view_change.view_changes.values().filter(wants).count() < self.size.quorum() {
+            self.view_change.quorum_since = None;
             return;
         }
-        let due_since = *self.changing.is_due_since.get_or_insert(self.now);
-        if self.now.micros_since(due_since) >= self.patience_us() {
+        let due_since = *self.view_change.quorum_since.get_or_insert(self.now);
+        if self.now.micros_since(due_since) >= self.timeout_us() {
             self.change_view(self.view.next());
         }
     }
@@ -153,25 +158,25 @@ impl Pbft {
     fn change_view(&mut self, view: View) {
         self.enter(view);
         self.active = false;
-        self.changing.failed += 1;
-        self.changing.has_reported = true;
-        self.report();
-        self.vouch();
-        self.begin_if_proven();
+        self.view_change.failed += 1;
+        self.view_change.has_sent_view_change = true;
+        self.send_view_change();
+        self.send_view_change_ack();
+        self.try_start_view();
     }
 
     fn enter(&mut self, view: View) {
         self.view = view;
         self.view_position = self.out.record(Record::View(view));
-        self.out.forget_votes();
-        let changing = &mut self.changing;
-        (changing.began, changing.resigns) = (self.now, false);
-        (changing.has_reported, changing.is_due_since) = (false, None);
+        self.out.discard_votes();
+        let view_change = &mut self.view_change;
+        (view_change.began, view_change.resigns) = (self.now, false);
+        (view_change.has_sent_view_change, view_change.quorum_since) = (false, None);
     }
 
     /// Broadcasts this replica's view-change message.
-    pub(crate) fn report(&mut self) {
-        let change = self.own_report();
+    pub(crate) fn send_view_change(&mut self) {
+        let change = self.own_view_change();
         let digest = Digest::of(&change);
         let message = Message::ViewChange(change.clone());
         for id in self.others() {
@@ -179,14 +184,14 @@ impl Pbft {
             let has_it = |(view, seen): &(View, BTreeMap<NodeId, Digest>)| {
                 *view == self.view && seen.get(&self.id) == Some(&digest)
             };
-            if !self.changing.vouched.get(&id).is_some_and(has_it) {
+            if !self.view_change.acknowledged.get(&id).is_some_and(has_it) {
                 self.out.send_after(id, message.clone());
             }
         }
-        self.changing.reports.insert(self.id, (digest, change));
+        self.view_change.view_changes.insert(self.id, (digest, change));
     }
 
-    fn own_report(&self) -> ViewChange {
+    fn own_view_change(&self) -> ViewChange {
         let slots = || self.log.slots.iter();
         let leaves_out = self.is(Mutant::PreparedLeftOut);
         let prepared = slots().filter_map(|(seq, slot)| {
@@ -213,144 +218,147 @@ impl Pbft {
     }
 
     /// Acknowledges the view-change messages received for this view.
-    pub(crate) fn vouch(&mut self) {
-        let (view, seen) = (self.view, self.changing.seen(self.view));
-        self.tell_others(&Message::Vouch {
+    pub(crate) fn send_view_change_ack(&mut self) {
+        let (view, seen) = (self.view, self.view_change.seen(self.view));
+        self.broadcast(&Message::Vouch {
             view,
             seen: seen.iter().map(|(sender, digest)| (*sender, *digest)).collect(),
         });
-        self.changing.vouched.insert(self.id, (view, seen));
+        self.view_change.acknowledged.insert(self.id, (view, seen));
     }
 
     pub(crate) fn on_view_change(&mut self, from: NodeId, change: ViewChange) {
-        let known = self.changing.reports.get(&from);
+        let known = self.view_change.view_changes.get(&from);
         if change.view < self.view || known.is_some_and(|(_, known)| known.view > change.view) {
             return;
         }
         let (view, digest) = (change.view, Digest::of(&change));
         let is_new = known.is_none_or(|(known, _)| *known != digest);
-        self.changing.reports.insert(from, (digest, change));
+        self.view_change.view_changes.insert(from, (digest, change));
         if view > self.view && from == self.size.primary(self.view) {
             // The primary has resigned.
             self.change_view(self.view.next());
         }
-        self.follow_others();
+        self.join_later_view();
         if is_new && view == self.view && !self.active {
-            self.vouch();
-            self.begin_if_proven();
+            self.send_view_change_ack();
+            self.try_start_view();
         }
     }
 
     /// Joins a view change once f + 1 replicas, at least one of them correct, have moved to later views.
-    fn follow_others(&mut self) {
-        let reports = self.changing.reports.values();
-        let mut wanted: Vec<_> = reports.map(|(_, change)| change.view).collect();
-        wanted.sort_by(|a, b| b.cmp(a));
-        if let Some(view) = wanted.get(self.size.weak() - 1).copied()
+    fn join_later_view(&mut self) {
+        let view_changes = self.view_change.view_changes.values();
+        let mut views: Vec<_> = view_changes.map(|(_, change)| change.view).collect();
+        views.sort_by(|a, b| b.cmp(a));
+        if let Some(view) = views.get(self.size.weak() - 1).copied()
             && view > self.view
         {
             self.change_view(view);
         }
     }
 
-    pub(crate) fn on_vouch(&mut self, from: NodeId, view: View, seen: Vec<(NodeId, Digest)>) {
+    pub(crate) fn on_view_change_ack(&mut self, from: NodeId, view: View, seen: Vec<(NodeId, Digest)>) {
         if view >= self.view {
             let seen = seen.into_iter().collect();
-            self.changing.vouched.insert(from, (view, seen));
-            self.begin_if_proven();
+            self.view_change.acknowledged.insert(from, (view, seen));
+            self.try_start_view();
         }
     }
 
     /// Discards the acknowledgments of a replica that is in an earlier view. If it sent any for this view, it has since
     /// crashed and lost the messages that it acknowledged.
-    pub(crate) fn forget_vouches_of(&mut self, node: NodeId) {
-        self.changing.vouched.remove(&node);
+    pub(crate) fn discard_acks_of(&mut self, node: NodeId) {
+        self.view_change.acknowledged.remove(&node);
     }
 
     pub(crate) fn on_new_view(&mut self, from: NodeId, new_view: NewView) {
         if new_view.view > self.view || new_view.view == self.view && !self.active {
-            let reports = new_view.changes.iter().map(|(_, change)| Digest::of(change));
-            let offer = Offer {
+            let view_changes = new_view.changes.iter().map(|(_, change)| Digest::of(change));
+            let pending = PendingNewView {
                 digest: Digest::of(&new_view),
-                reports: reports.collect(),
+                view_changes: view_changes.collect(),
                 new_view,
             };
-            self.changing.offers.insert(from, offer);
-            self.begin_if_proven();
+            self.view_change.pending_new_views.insert(from, pending);
+            self.try_start_view();
         }
     }
 
     /// Starts a view, as its primary or from a received new-view message, if there is a valid certificate.
-    pub(crate) fn begin_if_proven(&mut self) {
-        let begins = self.leads_by_turn() && !self.changing.resigns;
-        if !self.active && self.changing.has_reported && begins {
-            self.begin_as_primary();
+    pub(crate) fn try_start_view(&mut self) {
+        let begins = self.is_designated_primary() && !self.view_change.resigns;
+        if !self.active && self.view_change.has_sent_view_change && begins {
+            self.start_view_as_primary();
         }
-        let offers = self.changing.offers.iter();
-        let mut proven = offers.filter_map(|(from, offer)| {
-            let decision = self.check(*from, offer)?;
-            Some((offer.digest, offer.new_view.clone(), decision))
+        let pending_new_views = self.view_change.pending_new_views.iter();
+        let mut verified = pending_new_views.filter_map(|(from, pending)| {
+            let decision = self.verify_new_view(*from, pending)?;
+            Some((pending.digest, pending.new_view.clone(), decision))
         });
-        if let Some((digest, new_view, decision)) = proven.next() {
-            self.begin(digest, new_view, decision);
+        if let Some((digest, new_view, decision)) = verified.next() {
+            self.start_view(digest, new_view, decision);
         }
     }
 
-    fn begin_as_primary(&mut self) {
+    fn start_view_as_primary(&mut self) {
         let (view, quorum) = (self.view, self.size.quorum());
-        let reports = self.changing.reports.iter();
-        let vouched = reports.filter(|(sender, (digest, change))| {
-            change.view == view && self.changing.vouchers(view, **sender, *digest) >= quorum
+        let view_changes = self.view_change.view_changes.iter();
+        let acknowledged = view_changes.filter(|(sender, (digest, change))| {
+            change.view == view && self.view_change.ack_count(view, **sender, *digest) >= quorum
         });
-        let vouched: Vec<_> = vouched.map(|(sender, (digest, _))| (*sender, *digest)).collect();
-        if vouched.len() < quorum || vouched == self.changing.undecided {
+        let acknowledged: Vec<_> = acknowledged
+            .map(|(sender, (digest, _))| (*sender, *digest))
+            .collect();
+        if acknowledged.len() < quorum || acknowledged == self.view_change.undecided {
             return;
         }
-        let report = |(sender, _): &(NodeId, Digest)| (*sender, self.changing.reports[sender].1.clone());
-        let changes: Vec<_> = vouched.iter().map(report).collect();
+        let with_message =
+            |(sender, _): &(NodeId, Digest)| (*sender, self.view_change.view_changes[sender].1.clone());
+        let changes: Vec<_> = acknowledged.iter().map(with_message).collect();
         if let Some(decision) = decide(&changes, &self.size, self.window()) {
             let new_view = NewView { view, changes };
-            self.tell_others_after(&Message::NewView(new_view.clone()));
-            self.begin(Digest::of(&new_view), new_view, decision);
+            self.broadcast_after_sync(&Message::NewView(new_view.clone()));
+            self.start_view(Digest::of(&new_view), new_view, decision);
         } else {
-            self.changing.undecided = vouched;
+            self.view_change.undecided = acknowledged;
         }
     }
 
     /// Verifies a new-view message and returns its decision. It is valid if it comes from the view's primary and its
     /// view-change messages are authentic, or if f + 1 replicas have already accepted it.
-    fn check(&self, from: NodeId, offer: &Offer) -> Option<Decision> {
-        let NewView { view, changes } = &offer.new_view;
+    fn verify_new_view(&self, from: NodeId, pending: &PendingNewView) -> Option<Decision> {
+        let NewView { view, changes } = &pending.new_view;
         // A primary does not resume its view after a restart.
-        let waits_for_it = *view == self.view && !self.active && !self.changing.resigns;
+        let waits_for_it = *view == self.view && !self.active && !self.view_change.resigns;
         let is_later = *view > self.view || waits_for_it;
         let senders: BTreeSet<_> = changes.iter().map(|(sender, _)| *sender).collect();
         if !is_later || senders.len() != changes.len() {
             return None;
         }
-        let is_real = |((sender, change), digest): (&(NodeId, ViewChange), &Digest)| {
-            let came = self.changing.reports.get(sender);
+        let is_authentic = |((sender, change), digest): (&(NodeId, ViewChange), &Digest)| {
+            let received = self.view_change.view_changes.get(sender);
             change.view == *view
-                && (came.is_some_and(|(known, _)| known == digest)
-                    || self.changing.vouchers(*view, *sender, *digest) >= self.size.weak())
+                && (received.is_some_and(|(known, _)| known == digest)
+                    || self.view_change.ack_count(*view, *sender, *digest) >= self.size.weak())
         };
-        let is_told = self.repair.began_with(*view, offer.digest) >= self.size.weak();
-        let mut reports = changes.iter().zip(&offer.reports);
-        let is_proven = is_told || from == self.size.primary(*view) && reports.all(is_real);
-        is_proven.then(|| decide(changes, &self.size, self.window()))?
+        let is_confirmed = self.repair.count_with_new_view(*view, pending.digest) >= self.size.weak();
+        let mut view_changes = changes.iter().zip(&pending.view_changes);
+        let is_valid = is_confirmed || from == self.size.primary(*view) && view_changes.all(is_authentic);
+        is_valid.then(|| decide(changes, &self.size, self.window()))?
     }
 
     /// Starts a view. The decided values count as pre-prepared by its primary.
-    fn begin(&mut self, digest: Digest, new_view: NewView, decision: Decision) {
+    fn start_view(&mut self, digest: Digest, new_view: NewView, decision: Decision) {
         let Decision {
             checkpoint: (stable, state),
             values,
         } = decision;
         self.enter(new_view.view);
         self.active = false;
-        self.changing
-            .offers
-            .retain(|_, offer| offer.new_view.view > new_view.view);
+        self.view_change
+            .pending_new_views
+            .retain(|_, pending| pending.new_view.view > new_view.view);
         for (sender, change) in &new_view.changes {
             if change.checkpoints.contains(&(stable, state)) && stable > Seq(0) {
                 self.on_checkpoint(*sender, stable, state);
@@ -358,27 +366,27 @@ impl Pbft {
         }
         // A replica that lacks the checkpoint participates while it fetches it.
         self.log.prune(stable);
-        self.changing.new_view = Some((digest, new_view));
+        self.view_change.new_view = Some((digest, new_view));
         let (view, me, primary) = (self.view, self.id, self.size.primary(self.view));
         for slot in self.log.slots.values_mut() {
             slot.begin_view();
-            slot.accept_again(view, me);
+            slot.restore_votes(view, me);
         }
         let first = stable.next();
         let last = stable.plus(values.len() as u64);
-        let numbered: BTreeSet<_> = values.iter().filter_map(Value::id).collect();
+        let assigned: BTreeSet<_> = values.iter().filter_map(Value::id).collect();
         for (seq, value) in (first.0..).map(Seq).zip(values) {
             if let Some(slot) = self.log.slot(seq) {
-                let digest = slot.keep(value);
+                let digest = slot.store(value);
                 slot.prepares.add(primary, digest);
                 self.accept(seq, digest);
             }
         }
         self.active = true;
-        self.numbered = last.max(self.log.stable);
-        let ids = self.waiting.ids().filter(|id| !numbered.contains(id));
-        self.waiting.unnumbered = ids.collect();
-        self.number_requests();
+        self.last_assigned = last.max(self.log.stable);
+        let ids = self.waiting.ids().filter(|id| !assigned.contains(id));
+        self.waiting.unassigned = ids.collect();
+        self.assign_sequence_numbers();
         self.advance();
     }
 }

@@ -6,7 +6,7 @@ use splitbrain_pbft::{Mutant, Options, Pbft};
 pub(crate) use splitbrain_stage::n;
 use splitbrain_stage::{Act, Names, Node, Stage, Which};
 
-use crate::story;
+use crate::trace;
 
 pub(crate) type Cluster = Stage<PbftAct>;
 
@@ -30,11 +30,11 @@ impl Act for PbftAct {
     type Order = Order;
 
     fn message(message: &Message) -> Option<String> {
-        story::message(message)
+        trace::message(message)
     }
 
     fn stance(status: &Status) -> String {
-        story::stance(status)
+        trace::stance(status)
     }
 
     fn carry_out(cluster: &mut Cluster, order: &Order) {
@@ -45,8 +45,8 @@ impl Act for PbftAct {
 
 /// Replaces the values of the pre-prepares in flight from one node to another.
 pub(crate) fn forge(cluster: &mut Cluster, from: NodeId, to: NodeId, instead: &str) {
-    let post = cluster.on_their_way().iter_mut();
-    for envelope in post.filter(|envelope| (envelope.from, envelope.to) == (from, to)) {
+    let in_flight = cluster.on_their_way().iter_mut();
+    for envelope in in_flight.filter(|envelope| (envelope.from, envelope.to) == (from, to)) {
         let Message::PrePrepare { values, .. } = &mut envelope.message else {
             continue;
         };

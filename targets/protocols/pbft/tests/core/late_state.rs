@@ -16,7 +16,7 @@ fn deliver_without_n4(cluster: &mut Cluster) {
 }
 
 #[test]
-fn a_state_that_is_older_than_the_nodes_own_is_not_gone_back_to() {
+fn a_delayed_state_transfer_does_not_roll_back_the_state() {
     let mut cluster = four(None, &[("checkpoint-interval", "2")]);
     cluster.write_all(n(1), &["a=1", "b=2"]);
     deliver_without_n4(&mut cluster);
@@ -26,12 +26,12 @@ fn a_state_that_is_older_than_the_nodes_own_is_not_gone_back_to() {
     cluster.write_all(n(1), &["c=3", "d=4"]);
     deliver_without_n4(&mut cluster);
     // The delayed messages arrive, the checkpoint last.
-    let (pieces, rest): (Vec<_>, Vec<_>) = cluster
+    let (chunks, rest): (Vec<_>, Vec<_>) = cluster
         .on_their_way()
         .drain(..)
         .partition(|envelope| format!("{:?}", envelope.message).starts_with("Piece"));
-    assert!(!pieces.is_empty(), "it asked for the state");
-    for envelope in rest.into_iter().chain(pieces) {
+    assert!(!chunks.is_empty(), "it asked for the state");
+    for envelope in rest.into_iter().chain(chunks) {
         cluster.hand_over(envelope);
     }
     assert_eq!(cluster.state(n(4)), "a=1 b=2 c=3 d=4");

@@ -6,7 +6,7 @@ use splitbrain_pbft::Options;
 use crate::cluster::{Cluster, n};
 
 #[test]
-fn a_node_that_forgot_what_it_vouched_for_is_told_again() {
+fn view_change_messages_are_resent_to_a_replica_that_lost_them() {
     let mut cluster = Cluster::new(5, 0, Options::default());
     cluster.deliver_all();
     cluster.crash(n(1), 0);
@@ -25,7 +25,7 @@ fn a_node_that_forgot_what_it_vouched_for_is_told_again() {
         since += u32::from(cluster.status(forgetful).term == 2);
     }
     cluster.restart(forgetful);
-    assert_eq!(cluster.status(forgetful).term, 1, "its disk does not know");
+    assert_eq!(cluster.status(forgetful).term, 1, "the view was not durable");
     sync_others(&mut cluster);
     cluster.sync_by_hand = false;
     cluster.run_ms(5_000);

@@ -12,26 +12,29 @@ type Scenario = fn(Option<Mutant>) -> bool;
 const SCENARIOS: &[(Mutant, Scenario)] = &[
     (Mutant::PreparedByTwoF, views_that_never_begin),
     (Mutant::QuorumOfFPlusOne, two_values_at_one_number),
-    (Mutant::VotesCountedTwice, number_decided_by_one_echo),
-    (Mutant::PreparedForgotten, answered_write_lost_when_all_restart),
-    (Mutant::FirstAnswerBelieved, client_told_a_lie),
-    (Mutant::RequestNotChecked, write_that_nobody_made),
-    (Mutant::LocalReadAfterRestart, node_that_went_backward),
+    (Mutant::VotesCountedTwice, commit_by_duplicate_votes),
+    (
+        Mutant::PreparedForgotten,
+        acknowledged_write_lost_when_all_restart,
+    ),
+    (Mutant::FirstAnswerBelieved, forged_reply_accepted),
+    (Mutant::RequestNotChecked, fabricated_write_executed),
+    (Mutant::LocalReadAfterRestart, non_monotonic_read_after_restart),
 ];
 
 #[test]
-fn planted_bugs_show_where_the_clean_core_behaves() {
-    let accused = SCENARIOS.iter().filter(|(_, seen_in)| seen_in(None));
-    let accused: Vec<_> = accused.map(|(mutant, _)| mutant).collect();
+fn scenarios_fail_only_with_their_mutant() {
+    let false_positives = SCENARIOS.iter().filter(|(_, seen_in)| seen_in(None));
+    let false_positives: Vec<_> = false_positives.map(|(mutant, _)| mutant).collect();
     assert!(
-        accused.is_empty(),
-        "the clean core shows the anomalies of {accused:?}"
+        false_positives.is_empty(),
+        "the clean core shows the anomalies of {false_positives:?}"
     );
-    let hidden = SCENARIOS
+    let undetected = SCENARIOS
         .iter()
         .filter(|(mutant, seen_in)| !seen_in(Some(*mutant)));
-    let hidden: Vec<_> = hidden.map(|(mutant, _)| mutant).collect();
-    assert!(hidden.is_empty(), "{hidden:?} do not show");
+    let undetected: Vec<_> = undetected.map(|(mutant, _)| mutant).collect();
+    assert!(undetected.is_empty(), "{undetected:?} do not show");
 }
 
 /// Runs long enough for a view change to complete.
@@ -48,8 +51,8 @@ fn two_values_at_one_number(mutant: Option<Mutant>) -> bool {
     cluster.deliver(&Which::of_kind("PrePrepare"));
     // `n1` echoes the vote of `n2`, as a traitor would.
     let is_of_2 = |message: &Message| matches!(message, Message::Prepare { .. });
-    let post = cluster.on_their_way();
-    let mut echo = post
+    let in_flight = cluster.on_their_way();
+    let mut echo = in_flight
         .iter()
         .find(|envelope| envelope.from == n(2) && is_of_2(&envelope.message))
         .cloned()
@@ -58,7 +61,7 @@ fn two_values_at_one_number(mutant: Option<Mutant>) -> bool {
     if let Message::Prepare { view, votes } = echo.message.clone() {
         echo.message = Message::Commit { view, votes };
     }
-    post.push_front(echo);
+    in_flight.push_front(echo);
     cluster.deliver(&Which::default());
     let held = |id| cluster.status(id).committed.0 >= 1 && cluster.state(id).is_empty();
     held(n(2)) && cluster.state(n(3)) == "x=1"
@@ -85,7 +88,7 @@ fn views_that_never_begin(mutant: Option<Mutant>) -> bool {
 }
 
 /// A partition isolates two of four replicas, which retransmit their votes.
-fn number_decided_by_one_echo(mutant: Option<Mutant>) -> bool {
+fn commit_by_duplicate_votes(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     cluster.partition(&[n(3), n(4)]);
     let write = cluster.write(n(1), "x=1");
@@ -93,7 +96,7 @@ fn number_decided_by_one_echo(mutant: Option<Mutant>) -> bool {
     cluster.answer(write).is_some()
 }
 
-fn answered_write_lost_when_all_restart(mutant: Option<Mutant>) -> bool {
+fn acknowledged_write_lost_when_all_restart(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     let write = cluster.write(n(1), "x=1");
     cluster.deliver(&Which::default());
@@ -106,7 +109,7 @@ fn answered_write_lost_when_all_restart(mutant: Option<Mutant>) -> bool {
 }
 
 /// Only `n2` replies to the client of `n3`, with a forged result.
-fn client_told_a_lie(mutant: Option<Mutant>) -> bool {
+fn forged_reply_accepted(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     let read = cluster.read(n(3), ReadMode::ReadOnly, "x");
     cluster.deliver(&Which::of_kind("Ask"));
@@ -119,7 +122,7 @@ fn client_told_a_lie(mutant: Option<Mutant>) -> bool {
     cluster.answer(read).is_some()
 }
 
-fn write_that_nobody_made(mutant: Option<Mutant>) -> bool {
+fn fabricated_write_executed(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     cluster.write(n(1), "x=1");
     for to in [2, 3, 4] {
@@ -129,7 +132,7 @@ fn write_that_nobody_made(mutant: Option<Mutant>) -> bool {
     cluster.state(n(3)) == "x=9"
 }
 
-fn node_that_went_backward(mutant: Option<Mutant>) -> bool {
+fn non_monotonic_read_after_restart(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     cluster.write(n(1), "x=1");
     cluster.deliver(&Which::default());

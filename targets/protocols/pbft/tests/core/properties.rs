@@ -10,11 +10,11 @@ use splitbrain_stage::{Calm, Weather, weather};
 use crate::cluster::{Cluster, four};
 
 /// The retry interval during recovery, in rounds. Messages still in flight may depose a primary.
-const CALM_ROUNDS_PATIENCE: u32 = 100;
+const RETRY_ROUNDS: u32 = 100;
 
 /// A step of a randomized test.
 #[derive(Clone, Copy, Debug)]
-enum Happening {
+enum TestStep {
     Weather(Weather),
     /// Delivers a message, or drops it if `n1` sent it.
     Silence(Index),
@@ -22,24 +22,24 @@ enum Happening {
     Read(NodeId, ReadMode),
 }
 
-fn happening() -> impl Strategy<Value = Happening> {
+fn test_step() -> impl Strategy<Value = TestStep> {
     let index = any::<Index>;
     let node = || (1_u16..=4).prop_map(NodeId);
     let mode = prop::sample::select(ReadMode::ALL.map(|(mode, _)| mode).to_vec());
     prop_oneof![
-        177 => weather(4).prop_map(Happening::Weather),
-        5 => index().prop_map(Happening::Silence),
-        14 => node().prop_map(Happening::Write),
-        10 => (node(), mode).prop_map(|(id, mode)| Happening::Read(id, mode)),
+        177 => weather(4).prop_map(TestStep::Weather),
+        5 => index().prop_map(TestStep::Silence),
+        14 => node().prop_map(TestStep::Write),
+        10 => (node(), mode).prop_map(|(id, mode)| TestStep::Read(id, mode)),
     ]
 }
 
-struct Storm {
+struct FaultTest {
     cluster: Cluster,
     writes: u64,
 }
 
-impl Storm {
+impl FaultTest {
     fn new() -> Self {
         let mut cluster = four(
             None,
@@ -53,34 +53,33 @@ impl Storm {
         Self { cluster, writes: 0 }
     }
 
-    fn happens(&mut self, happening: Happening) {
+    fn step(&mut self, test_step: TestStep) {
         let cluster = &mut self.cluster;
-        match happening {
-            Happening::Weather(weather) => cluster.suffer(weather),
-            Happening::Silence(place) => {
+        match test_step {
+            TestStep::Weather(weather) => cluster.suffer(weather),
+            TestStep::Silence(place) => {
                 if let Some(envelope) = cluster.take(place).filter(|envelope| envelope.from != NodeId(1)) {
                     cluster.hand_over(envelope);
                 }
             }
-            Happening::Write(id) if cluster.core(id).is_some() => {
+            TestStep::Write(id) if cluster.core(id).is_some() => {
                 self.writes += 1;
                 cluster.write(id, &format!("k{}={}", self.writes % 3, self.writes));
             }
-            Happening::Read(id, mode) if cluster.core(id).is_some() => drop(cluster.read(id, mode, "k1")),
-            Happening::Write(_) | Happening::Read(..) => {}
+            TestStep::Read(id, mode) if cluster.core(id).is_some() => drop(cluster.read(id, mode, "k1")),
+            TestStep::Write(_) | TestStep::Read(..) => {}
         }
         self.cluster.take_story();
     }
 
     /// Stops the faults and asserts that the cluster recovers.
-    fn calms_down(mut self) {
+    fn assert_recovers(mut self) {
         let calm = Calm {
             until_served: 400,
             until_equal: 40,
         };
-        let patient =
-            |_: &Cluster, round: u32, _| round.is_multiple_of(CALM_ROUNDS_PATIENCE).then_some(NodeId(2));
-        self.cluster.calm_down(calm, patient);
+        let target = |_: &Cluster, round: u32, _| round.is_multiple_of(RETRY_ROUNDS).then_some(NodeId(2));
+        self.cluster.calm_down(calm, target);
     }
 }
 
@@ -88,9 +87,9 @@ proptest! {
     #![proptest_config(splitbrain_stage::simulation::seeded(20))]
 
     #[test]
-    fn a_storm_breaks_nothing_and_passes(storm in prop::collection::vec(happening(), 1..400)) {
-        let mut cluster = Storm::new();
-        storm.into_iter().for_each(|happening| cluster.happens(happening));
-        cluster.calms_down();
+    fn random_faults_preserve_safety_and_liveness(steps in prop::collection::vec(test_step(), 1..400)) {
+        let mut cluster = FaultTest::new();
+        steps.into_iter().for_each(|test_step| cluster.step(test_step));
+        cluster.assert_recovers();
     }
 }

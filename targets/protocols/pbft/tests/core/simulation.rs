@@ -25,7 +25,7 @@ fn four_nodes() -> SimConfig {
 }
 
 #[test]
-fn clean_nodes_keep_their_invariants_and_recover_though_one_of_them_lies() {
+fn invariants_hold_and_the_cluster_recovers_with_one_traitor() {
     assert_clean(10, 125, |seed| {
         let mut config = four_nodes();
         config.nemesis.extend((seed % 2 == 0).then_some(Nemesis::Traitor));
@@ -35,7 +35,7 @@ fn clean_nodes_keep_their_invariants_and_recover_though_one_of_them_lies() {
 
 #[test]
 #[ignore = "slow; run make test-exhaustive"]
-fn two_liars_of_four_nodes_divide_the_others() {
+fn two_traitors_among_four_nodes_violate_safety() {
     let config = SimConfig {
         traitors: 2,
         safety_us: 20_000_000,
@@ -43,10 +43,10 @@ fn two_liars_of_four_nodes_divide_the_others() {
         ..four_nodes()
     };
     let failures: Vec<_> = (0..10).map(|seed| run(seed, &config).failure).collect();
-    let broken = failures
+    let violations = failures
         .iter()
         .filter(|failure| matches!(failure, Some(Failure::Invariant(_))));
-    assert!(broken.count() >= 8, "{failures:#?}");
+    assert!(violations.count() >= 8, "{failures:#?}");
 }
 
 #[test]

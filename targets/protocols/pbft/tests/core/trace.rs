@@ -57,20 +57,20 @@ fn value(value: &Value) -> String {
 }
 
 fn row(first: Seq, values: &[Value]) -> String {
-    let told = (first.0..).zip(values);
-    let told: Vec<_> = told
+    let parts = (first.0..).zip(values);
+    let parts: Vec<_> = parts
         .map(|(seq, value)| format!("{seq} {}", self::value(value)))
         .collect();
-    told.join(", ")
+    parts.join(", ")
 }
 
 /// Formats votes as sequence numbers with digest prefixes.
 fn numbers(votes: &[Vote]) -> String {
-    let told: Vec<_> = votes
+    let parts: Vec<_> = votes
         .iter()
         .map(|(seq, digest)| format!("{}={digest:?}", seq.0))
         .collect();
-    told.join(", ")
+    parts.join(", ")
 }
 
 fn report(change: &ViewChange) -> String {

@@ -21,17 +21,17 @@ const ECHOED_MAX: usize = 64;
 
 /// A traitor's record of past reads. It stays empty at a correct replica.
 #[derive(Debug, Default)]
-pub(crate) struct Lies {
-    lies: bool,
+pub(crate) struct ByzantineState {
+    is_active: bool,
     /// The queries of read-only requests.
     queries: BTreeMap<RequestId, Vec<u8>>,
     /// The last two distinct results of each query.
     results: BTreeMap<Vec<u8>, VecDeque<Vec<u8>>>,
 }
 
-impl Lies {
+impl ByzantineState {
     pub(crate) fn note_query(&mut self, id: RequestId, query: &[u8]) {
-        if self.lies {
+        if self.is_active {
             self.queries.insert(id, query.to_vec());
             if self.queries.len() > REMEMBERED_MAX {
                 self.queries.pop_first();
@@ -40,7 +40,7 @@ impl Lies {
     }
 
     pub(crate) fn note_result(&mut self, id: RequestId, result: &[u8]) {
-        let Some(query) = self.queries.get(&id).filter(|_| self.lies) else {
+        let Some(query) = self.queries.get(&id).filter(|_| self.is_active) else {
             return;
         };
         if self.results.len() > REMEMBERED_MAX {
@@ -56,9 +56,9 @@ impl Lies {
     }
 
     /// A different, earlier result of the same query.
-    fn before(&self, id: RequestId, result: &[u8]) -> Option<Vec<u8>> {
+    fn stale_result(&self, id: RequestId, result: &[u8]) -> Option<Vec<u8>> {
         let results = self.results.get(self.queries.get(&id)?)?;
-        results.iter().find(|before| *before != result).cloned()
+        results.iter().find(|earlier| *earlier != result).cloned()
     }
 }
 
@@ -71,11 +71,11 @@ fn choice(to: NodeId, seq: Seq) -> u64 {
 impl Pbft {
     /// Returns what a traitor sends to `to` in place of `message`.
     pub(crate) fn forge(&mut self, to: NodeId, message: &Message) -> Lie<Message> {
-        self.lies.lies = true;
+        self.byzantine.is_active = true;
         match message {
             Message::PrePrepare { view, first, values } => {
                 let numbered = (first.0..).map(Seq).zip(values);
-                let values = numbered.map(|(seq, value)| self.another_value(to, seq, value));
+                let values = numbered.map(|(seq, value)| self.conflicting_value(to, seq, value));
                 Lie::Instead(vec![Message::PrePrepare {
                     view: *view,
                     first: *first,
@@ -83,13 +83,13 @@ impl Pbft {
                 }])
             }
             Message::Prepare { view, .. } | Message::Commit { view, .. } => {
-                Lie::Instead(self.what_it_wants(to, *view))
+                Lie::Instead(self.echo_votes(to, *view))
             }
             Message::Standing(_) => {
-                let echo = self.what_it_wants(to, self.view);
+                let echo = self.echo_votes(to, self.view);
                 Lie::Instead([vec![message.clone()], echo].concat())
             }
-            Message::Reply { id, ordered, result } => match self.lies.before(*id, result) {
+            Message::Reply { id, ordered, result } => match self.byzantine.stale_result(*id, result) {
                 Some(result) => Lie::Instead(vec![Message::Reply {
                     id: *id,
                     ordered: *ordered,
@@ -115,20 +115,20 @@ impl Pbft {
                     digest: Digest::of(&(to, seq)),
                 }])
             }
-            Message::Piece { seq, offset, .. } => Lie::Instead(self.older_piece(*seq, *offset)),
+            Message::Piece { seq, offset, .. } => Lie::Instead(self.stale_chunk(*seq, *offset)),
             // In particular, client requests are never forged.
             _ => Lie::Truth,
         }
     }
 
     /// A possibly conflicting value for the same sequence number.
-    fn another_value(&self, to: NodeId, seq: Seq, value: &Value) -> Value {
+    fn conflicting_value(&self, to: NodeId, seq: Seq, value: &Value) -> Value {
         let Value::Request(request) = value else {
             return value.clone();
         };
         // Occasionally send all backups the same fabricated request.
         if choice(NodeId(0), seq).is_multiple_of(8)
-            && let Some(op) = self.another_op(request)
+            && let Some(op) = self.other_write(request)
         {
             return Value::Request(Request { id: request.id, op });
         }
@@ -139,7 +139,7 @@ impl Pbft {
     }
 
     /// The operation of some other write request.
-    fn another_op(&self, request: &Request) -> Option<Op> {
+    fn other_write(&self, request: &Request) -> Option<Op> {
         let held = self.log.slots.values().rev().take(ECHOED_MAX);
         let values = held.filter_map(|slot| slot.value(slot.held()?));
         values
@@ -152,7 +152,7 @@ impl Pbft {
     }
 
     /// Prepare and commit messages that echo the recipient's own votes.
-    fn what_it_wants(&self, to: NodeId, view: View) -> Vec<Message> {
+    fn echo_votes(&self, to: NodeId, view: View) -> Vec<Message> {
         let slots = self.log.slots.iter().rev().take(ECHOED_MAX);
         let votes: Vec<Vote> = slots
             .filter_map(|(seq, slot)| Some((*seq, slot.prepares.of(to)?)))
@@ -170,9 +170,9 @@ impl Pbft {
     }
 
     /// The corresponding chunk of the oldest local checkpoint.
-    fn older_piece(&self, seq: Seq, offset: u64) -> Vec<Message> {
+    fn stale_chunk(&self, seq: Seq, offset: u64) -> Vec<Message> {
         let oldest = self.checkpoints.own.values().next();
-        let piece = oldest.map(|own| own.piece(seq, offset, self.options.state_piece_bytes));
-        piece.into_iter().collect()
+        let chunk = oldest.map(|own| own.chunk(seq, offset, self.options.state_piece_bytes));
+        chunk.into_iter().collect()
     }
 }
