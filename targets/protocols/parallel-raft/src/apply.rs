@@ -39,10 +39,10 @@ impl Applier {
 
     fn note(&mut self, index: Index) {
         self.beyond.insert(index);
-        self.close_up();
+        self.advance_prefix();
     }
 
-    pub(crate) fn close_up(&mut self) {
+    pub(crate) fn advance_prefix(&mut self) {
         while self.beyond.remove(&self.applied.next()) {
             self.applied = self.applied.next();
         }
@@ -51,9 +51,9 @@ impl Applier {
 
 /// The entries that cannot be applied yet, with their footprints. They block later entries that conflict with them.
 #[derive(Debug, Default)]
-struct Waiting<'a>(Vec<(Index, &'a Footprint)>);
+struct Blocked<'a>(Vec<(Index, &'a Footprint)>);
 
-impl Waiting<'_> {
+impl Blocked<'_> {
     /// Whether the entry conflicts with no blocked entry among the `covered` entries before it.
     fn may_be_overtaken_by(&self, index: Index, footprint: &Footprint, covered: u64) -> bool {
         let is_covered = |behind: &Index| index.0 - behind.0 <= covered;
@@ -76,13 +76,13 @@ impl ParallelRaft {
                 break;
             }
         }
-        self.followed.forerunners = self.followed.forerunners.split_off(&self.applier.applied.next());
+        self.follower.look_behind = self.follower.look_behind.split_off(&self.applier.applied.next());
         self.serve_applied_reads();
     }
 
     /// The entries that can be applied now, in index order.
     fn ready_to_apply(&self) -> Vec<Index> {
-        let (mut ready, mut waiting) = (Vec::new(), Waiting::default());
+        let (mut ready, mut waiting) = (Vec::new(), Blocked::default());
         let span = self.options.look_behind_entries;
         let covered = span - u64::from(self.is(Mutant::LookBehindTooShort));
         let last = self.log.last_committed();
@@ -102,20 +102,20 @@ impl ParallelRaft {
             {
                 break;
             }
-            let held = self.log.get(index);
+            let stored = self.log.get(index);
             let may_overtake = |footprint| {
                 self.is(Mutant::ConflictOvertaken) || waiting.may_be_overtaken_by(index, footprint, covered)
             };
-            let is_ready = held.is_some_and(|held| {
-                held.committed && self.out.is_persisted(held.position) && may_overtake(&held.footprint)
+            let is_ready = stored.is_some_and(|stored| {
+                stored.committed && self.out.is_persisted(stored.position) && may_overtake(&stored.footprint)
             });
             if is_ready {
                 ready.push(index);
                 continue;
             }
-            let known = held.map(|held| &held.footprint);
-            match known.or_else(|| self.followed.forerunners.get(&index)) {
-                Some(footprint) if index > self.followed.began.last => waiting.0.push((index, footprint)),
+            let known = stored.map(|stored| &stored.footprint);
+            match known.or_else(|| self.follower.look_behind.get(&index)) {
+                Some(footprint) if index > self.follower.began.last => waiting.0.push((index, footprint)),
                 _ => break,
             }
         }
@@ -123,12 +123,12 @@ impl ParallelRaft {
     }
 
     fn apply(&mut self, index: Index) {
-        let Some(held) = self.log.get(index) else { return };
-        let payload = held.entry.payload.clone();
+        let Some(stored) = self.log.get(index) else { return };
+        let payload = stored.entry.payload.clone();
         self.applier.note(index);
         match payload {
             Payload::Command { id, command } => {
-                let origin = self.is_mine(id).then_some(id);
+                let origin = self.is_local_request(id).then_some(id);
                 let version = Version(index.0);
                 self.out.effect(Effect::Apply {
                     version,
@@ -136,7 +136,9 @@ impl ParallelRaft {
                     command,
                 });
             }
-            Payload::Read { id, query } if self.is_mine(id) => self.out.effect(Effect::Read { id, query }),
+            Payload::Read { id, query } if self.is_local_request(id) => {
+                self.out.effect(Effect::Read { id, query })
+            }
             Payload::Read { .. } | Payload::Noop => {}
         }
     }

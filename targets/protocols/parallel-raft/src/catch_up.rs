@@ -7,13 +7,13 @@ use crate::message::{Entry, Index, Message, Payload, Record, Snapshot};
 use crate::node::{MESSAGE_BYTES_MAX, RoleState};
 
 /// The number of heartbeat intervals after which an unanswered [`Message::Learn`] is retried.
-const ASK_AGAIN_AFTER_HEARTBEATS: u64 = 2;
+const RETRY_AFTER_HEARTBEATS: u64 = 2;
 
 /// The state of catch-up.
 #[derive(Debug, Default)]
 pub(crate) struct CatchUpState {
     /// When the outstanding request was sent, if there is one.
-    asked_at: Option<Time>,
+    requested_at: Option<Time>,
     /// The first committed entry that is missing here, and when that was noticed.
     missing: (Index, Time),
     pub(crate) incoming: Option<IncomingSnapshot>,
@@ -37,9 +37,9 @@ impl IncomingSnapshot {
 
 impl ParallelRaft {
     /// Starts catch-up once a committed entry has been missing for longer than the timeout.
-    pub(crate) fn ask_if_late(&mut self, leader: NodeId) {
-        let first = self.log.whole().next();
-        if first > self.followed.whole {
+    pub(crate) fn catch_up_if_overdue(&mut self, leader: NodeId) {
+        let first = self.log.committed_prefix().next();
+        if first > self.follower.whole {
             return;
         }
         let missing = &mut self.catch_up.missing;
@@ -47,41 +47,44 @@ impl ParallelRaft {
             *missing = (first, self.now);
         }
         if self.now.micros_since(missing.1) >= self.options.missing_entry_timeout_us {
-            self.ask_if_behind(leader);
+            self.catch_up_if_behind(leader);
         }
     }
 
     /// Requests missing committed entries from the leader, unless a recent request is outstanding.
-    pub(crate) fn ask_if_behind(&mut self, leader: NodeId) {
-        if self.log.whole() >= self.followed.whole {
+    pub(crate) fn catch_up_if_behind(&mut self, leader: NodeId) {
+        if self.log.committed_prefix() >= self.follower.whole {
             return;
         }
-        let patience = ASK_AGAIN_AFTER_HEARTBEATS * self.options.heartbeat_interval_us;
-        let asked_at = self.catch_up.asked_at;
-        if asked_at.is_some_and(|at| self.now.micros_since(at) < patience) {
+        let timeout_us = RETRY_AFTER_HEARTBEATS * self.options.heartbeat_interval_us;
+        let requested_at = self.catch_up.requested_at;
+        if requested_at.is_some_and(|at| self.now.micros_since(at) < timeout_us) {
             return;
         }
-        self.catch_up.asked_at = Some(self.now);
+        self.catch_up.requested_at = Some(self.now);
         let part = self.catch_up.incoming.as_ref().map(IncomingSnapshot::part);
-        let first = self.log.whole().next();
+        let first = self.log.committed_prefix().next();
         self.out.send(leader, Message::Learn { first, part });
     }
 
     /// Handles a request for the committed entries from `first` on.
     pub(crate) fn on_learn(&mut self, from: NodeId, first: Index, part: Option<(Index, u64)>) {
         if first <= self.log.base() {
-            self.send_snapshot_piece(from, part);
+            self.send_snapshot_chunk(from, part);
             return;
         }
-        let (end, most) = (self.log.whole().next(), self.options.message_entries_max);
-        let entries = self.log.row(first, end, most, MESSAGE_BYTES_MAX);
+        let (end, most) = (
+            self.log.committed_prefix().next(),
+            self.options.message_entries_max,
+        );
+        let entries = self.log.range(first, end, most, MESSAGE_BYTES_MAX);
         if !entries.is_empty() {
             self.out.send(from, Message::Learned { first, entries });
         }
     }
 
     pub(crate) fn on_learned(&mut self, from: NodeId, first: Index, entries: Vec<Entry>) {
-        let before = self.log.whole();
+        let before = self.log.committed_prefix();
         if first > before.next() {
             return; // Outdated: it would leave a hole.
         }
@@ -89,8 +92,8 @@ impl ParallelRaft {
             if index <= before {
                 continue;
             }
-            let held = self.log.get(index).map(|held| &held.entry.payload);
-            if held == Some(&entry.payload) {
+            let stored = self.log.get(index).map(|stored| &stored.entry.payload);
+            if stored == Some(&entry.payload) {
                 self.log.commit(index);
             } else {
                 self.accept(index, entry, true);
@@ -98,9 +101,9 @@ impl ParallelRaft {
         }
         self.apply_committed();
         // A duplicate response makes no progress and must not trigger another request.
-        if self.log.whole() > before {
-            self.catch_up.asked_at = None;
-            self.ask_if_behind(from);
+        if self.log.committed_prefix() > before {
+            self.catch_up.requested_at = None;
+            self.catch_up_if_behind(from);
         }
     }
 
@@ -127,14 +130,14 @@ impl ParallelRaft {
             index,
             entry: entry.clone(),
         });
-        let began = Record::Began(self.followed.began);
+        let began = Record::Began(self.follower.began);
         let records = [vote].into_iter().chain(snapshot).chain(entries).chain([began]);
         let records = records.collect();
         self.out.replace_records(records)
     }
 
     /// Sends the next chunk of the snapshot, or the first if the requester has part of a different one.
-    fn send_snapshot_piece(&mut self, to: NodeId, part: Option<(Index, u64)>) {
+    fn send_snapshot_chunk(&mut self, to: NodeId, part: Option<(Index, u64)>) {
         let Some(snapshot) = self.log.snapshot() else {
             return;
         };
@@ -154,7 +157,7 @@ impl ParallelRaft {
     }
 
     /// Appends a chunk, and installs the snapshot once it is complete.
-    pub(crate) fn on_snapshot_piece(
+    pub(crate) fn on_snapshot_chunk(
         &mut self,
         from: NodeId,
         index: Index,
@@ -163,7 +166,7 @@ impl ParallelRaft {
         done: bool,
     ) {
         // A leader already has every committed entry.
-        if index <= self.log.whole() || matches!(self.role, RoleState::Leader(_)) {
+        if index <= self.log.committed_prefix() || matches!(self.role, RoleState::Leader(_)) {
             return;
         }
         let incoming = &mut self.catch_up.incoming;
@@ -177,21 +180,21 @@ impl ParallelRaft {
             return;
         };
         incoming.data.extend_from_slice(bytes);
-        self.catch_up.asked_at = None;
+        self.catch_up.requested_at = None;
         if done {
             let data = incoming.data;
-            self.begin_with(Snapshot { index, data });
+            self.install_snapshot(Snapshot { index, data });
             self.catch_up.restored_position = self.rewrite_records();
             self.apply_committed();
         } else {
             self.catch_up.incoming = Some(incoming);
         }
-        self.ask_if_behind(from);
+        self.catch_up_if_behind(from);
     }
 
     /// Installs a local or received snapshot. Later entries are kept, and those that were already applied are applied
     /// again, because the snapshot does not include them.
-    pub(crate) fn begin_with(&mut self, snapshot: Snapshot) {
+    pub(crate) fn install_snapshot(&mut self, snapshot: Snapshot) {
         let index = snapshot.index;
         self.out.effect(Effect::Restore {
             snapshot: snapshot.data.clone(),
@@ -201,8 +204,8 @@ impl ParallelRaft {
         self.applier.applied = index;
         self.applier.beyond = self.applier.beyond.split_off(&index.next());
         for index in &self.applier.beyond {
-            if let Some(held) = self.log.get(*index)
-                && let Payload::Command { command, .. } = &held.entry.payload
+            if let Some(stored) = self.log.get(*index)
+                && let Payload::Command { command, .. } = &stored.entry.payload
             {
                 self.out.effect(Effect::Apply {
                     version: Version(index.0),
@@ -211,6 +214,6 @@ impl ParallelRaft {
                 });
             }
         }
-        self.applier.close_up();
+        self.applier.advance_prefix();
     }
 }

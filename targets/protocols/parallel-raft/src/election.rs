@@ -32,13 +32,13 @@ impl ParallelRaft {
             pre: true,
             ..Candidacy::default()
         });
-        let (term, whole) = (Term(self.term.0 + 1), self.log.whole());
-        self.tell_others(&Message::PreVote { term, whole });
+        let (term, whole) = (Term(self.term.0 + 1), self.log.committed_prefix());
+        self.broadcast(&Message::PreVote { term, whole });
         self.on_pre_vote_granted(self.id, term);
     }
 
     pub(crate) fn on_pre_vote(&mut self, from: NodeId, term: Term, whole: Index) {
-        if term > self.term && whole >= self.log.base() && !self.hears_a_leader() {
+        if term > self.term && whole >= self.log.base() && !self.has_recent_leader() {
             self.out.send(from, Message::PreVoteGranted { term });
         }
     }
@@ -61,9 +61,9 @@ impl ParallelRaft {
         self.term = Term(self.term.0 + 1);
         self.voted_for = Some(self.id);
         self.record_vote();
-        self.reset_patience();
+        self.reset_election_timer();
         self.role = RoleState::Candidate(Candidacy::default());
-        let (term, whole) = (self.term, self.log.whole());
+        let (term, whole) = (self.term, self.log.committed_prefix());
         for id in self.others() {
             self.out.send_after(id, Message::RequestVote { term, whole });
         }
@@ -79,7 +79,7 @@ impl ParallelRaft {
         if self.voted_for.is_none() {
             self.voted_for = Some(from);
             self.record_vote();
-            self.reset_patience();
+            self.reset_election_timer();
         }
         self.vote(from, whole);
     }
@@ -88,7 +88,7 @@ impl ParallelRaft {
     fn vote(&mut self, candidate: NodeId, whole: Index) {
         let entries = self.log.entries_from(whole.next());
         let report = Report {
-            began: self.followed.began,
+            began: self.follower.began,
             entries: entries.map(|(index, entry)| (index, entry.clone())).collect(),
         };
         let term = self.term;
@@ -101,25 +101,25 @@ impl ParallelRaft {
         {
             candidacy.granted.insert(from, report);
             if self.has_won() {
-                self.lead();
+                self.become_leader();
             }
         }
     }
 
     /// Becomes leader, merging the logs of the voters.
-    fn lead(&mut self) {
+    fn become_leader(&mut self) {
         if let RoleState::Candidate(candidacy) = &mut self.role {
             let mut reports = std::mem::take(&mut candidacy.granted);
             let own = reports.remove(&self.id).unwrap_or_default();
-            self.lead_with(&own, &reports.into_values().collect::<Vec<_>>());
+            self.become_leader_with(&own, &reports.into_values().collect::<Vec<_>>());
         }
     }
 
     /// Whether this node is the leader or has recently heard from one. If so, it refuses pre-votes (Ongaro's thesis,
     /// §4.2.3).
-    fn hears_a_leader(&self) -> bool {
+    fn has_recent_leader(&self) -> bool {
         let recent = |at| self.now.micros_since(at) < self.options.election_timeout_us;
-        matches!(self.role, RoleState::Leader(_)) || self.heard_at.is_some_and(recent)
+        matches!(self.role, RoleState::Leader(_)) || self.last_contact.is_some_and(recent)
     }
 
     /// The majority must include the candidate's own durable vote, or it could lead the same term again after a
@@ -133,7 +133,7 @@ impl ParallelRaft {
     }
 
     /// Moves to `term` and steps down, if `term` is later than the current one.
-    pub(crate) fn adopt(&mut self, term: Term) {
+    pub(crate) fn adopt_term(&mut self, term: Term) {
         if term > self.term {
             self.term = term;
             self.voted_for = None;
@@ -145,8 +145,8 @@ impl ParallelRaft {
     /// Steps down to follower.
     pub(crate) fn become_follower(&mut self, leader: Option<NodeId>) {
         self.role = RoleState::Follower { leader };
-        self.reset_patience();
+        self.reset_election_timer();
         self.drop_waiting();
-        self.drop_asked();
+        self.refuse_unconfirmed_reads();
     }
 }

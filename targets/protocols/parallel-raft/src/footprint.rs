@@ -14,7 +14,7 @@ pub struct Footprint {
 impl Footprint {
     /// The footprint of an operation on `keys`.
     pub(crate) fn new(keys: Vec<u64>, writes: bool) -> Self {
-        let keys = keys.into_iter().map(short).collect();
+        let keys = keys.into_iter().map(fold_key).collect();
         Self { keys, writes }
     }
 
@@ -26,7 +26,7 @@ impl Footprint {
 }
 
 /// Folds a key to 32 bits, which halves the space and causes few collisions.
-pub(crate) fn short(key: u64) -> u32 {
+pub(crate) fn fold_key(key: u64) -> u32 {
     ((key ^ (key >> 32)) & u64::from(u32::MAX)) as u32
 }
 
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_shared_key_that_somebody_writes_keeps_two_in_order() {
+    fn entries_conflict_only_if_one_writes_a_shared_key() {
         let writes = |keys: &[u64]| Footprint::new(keys.to_vec(), true);
         let reads = |keys: &[u64]| Footprint::new(keys.to_vec(), false);
         assert!(writes(&[1, 2]).conflicts(&writes(&[2, 3])));
@@ -44,7 +44,7 @@ mod tests {
         assert!(!writes(&[1]).conflicts(&writes(&[2])));
         assert!(
             !Footprint::default().conflicts(&writes(&[0])),
-            "a no-op concerns nothing"
+            "a no-op has no keys"
         );
     }
 }

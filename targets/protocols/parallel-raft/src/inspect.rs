@@ -36,7 +36,7 @@ impl Inspect for ParallelRaft {
     }
 
     fn committed(&self) -> u64 {
-        self.log.whole().0
+        self.log.committed_prefix().0
     }
 
     fn last(&self) -> u64 {

@@ -10,7 +10,7 @@ use crate::reads::LeaderRead;
 use crate::{Mutant, ParallelRaft};
 
 /// The number of heartbeat intervals after which unacknowledged entries are retransmitted.
-const REPEAT_AFTER_HEARTBEATS: u64 = 2;
+const RETRANSMIT_AFTER_HEARTBEATS: u64 = 2;
 
 /// The leader's volatile state.
 #[derive(Debug)]
@@ -24,9 +24,9 @@ pub(crate) struct Leader {
     /// The first entry not yet sent to the followers.
     unsent: Index,
     /// The new entries that are not committed.
-    open: BTreeMap<Index, Open>,
+    uncommitted: BTreeMap<Index, Uncommitted>,
     /// Whether there are commits that the followers have not been notified of.
-    has_news: bool,
+    has_new_commits: bool,
     peers: BTreeMap<NodeId, Peer>,
     /// The current heartbeat round.
     pub(crate) round: u64,
@@ -34,7 +34,7 @@ pub(crate) struct Leader {
     pub(crate) round_wanted: bool,
     pub(crate) next_heartbeat: Time,
     /// When to next check for a quorum and retransmit. Extra heartbeats for reads do not postpone this.
-    pub(crate) next_look: Time,
+    pub(crate) next_check: Time,
     pub(crate) reads: VecDeque<LeaderRead>,
     pub(crate) taken: TakenRequests,
 }
@@ -42,7 +42,7 @@ pub(crate) struct Leader {
 /// The leader's view of another member.
 #[derive(Debug)]
 struct Peer {
-    heard_at: Time,
+    last_contact: Time,
     /// The last heartbeat round that it acknowledged.
     round: u64,
     /// The end of its committed prefix.
@@ -51,17 +51,17 @@ struct Peer {
 
 /// An entry that is not committed.
 #[derive(Debug)]
-struct Open {
-    held_by: Vec<NodeId>,
+struct Uncommitted {
+    acked_by: Vec<NodeId>,
     since: Time,
 }
 
 impl Leader {
     pub(crate) fn new(merged_first: Index, merged_last: Index, members: &[NodeId], now: Time) -> Self {
         let peer = |id: &NodeId| {
-            let (heard_at, round, whole) = (now, 0, Index(0));
+            let (last_contact, round, whole) = (now, 0, Index(0));
             let peer = Peer {
-                heard_at,
+                last_contact,
                 round,
                 whole,
             };
@@ -73,76 +73,76 @@ impl Leader {
             merged_by: Vec::new(),
             next: merged_last.next(),
             unsent: merged_last.next(),
-            open: BTreeMap::new(),
-            has_news: false,
+            uncommitted: BTreeMap::new(),
+            has_new_commits: false,
             peers: members.iter().map(peer).collect(),
             round: 0,
             round_wanted: false,
             next_heartbeat: now,
-            next_look: now,
+            next_check: now,
             reads: VecDeque::new(),
             taken: TakenRequests::default(),
         }
     }
 
     /// Records an acknowledgment of `count` entries from `first` on. Returns the entries that now have a quorum.
-    fn note_held(
+    fn record_ack(
         &mut self,
         by: NodeId,
         first: Index,
         count: usize,
-        is_enough: impl Fn(&[NodeId]) -> bool,
+        is_commit_quorum: impl Fn(&[NodeId]) -> bool,
     ) -> Vec<Index> {
         let mut committed = Vec::new();
-        for (index, open) in self.open.range_mut(first..first.plus(count)) {
-            if !open.held_by.contains(&by) {
-                open.held_by.push(by);
+        for (index, uncommitted) in self.uncommitted.range_mut(first..first.plus(count)) {
+            if !uncommitted.acked_by.contains(&by) {
+                uncommitted.acked_by.push(by);
             }
-            if is_enough(&open.held_by) {
+            if is_commit_quorum(&uncommitted.acked_by) {
                 committed.push(*index);
             }
         }
         for index in &committed {
-            self.open.remove(index);
+            self.uncommitted.remove(index);
         }
         committed
     }
 
     /// The entries that `member` has not acknowledged within `after_us`, as half-open ranges.
     fn overdue_at(&self, member: NodeId, now: Time, after_us: u64) -> Vec<(Index, Index)> {
-        let mut rows: Vec<(Index, Index)> = Vec::new();
-        for (index, open) in &self.open {
-            if now.micros_since(open.since) < after_us || open.held_by.contains(&member) {
+        let mut ranges: Vec<(Index, Index)> = Vec::new();
+        for (index, uncommitted) in &self.uncommitted {
+            if now.micros_since(uncommitted.since) < after_us || uncommitted.acked_by.contains(&member) {
                 continue;
             }
-            match rows.last_mut().filter(|(_, end)| end == index) {
+            match ranges.last_mut().filter(|(_, end)| end == index) {
                 Some((_, end)) => *end = index.next(),
-                None => rows.push((*index, index.next())),
+                None => ranges.push((*index, index.next())),
             }
         }
-        rows
+        ranges
     }
 }
 
 impl ParallelRaft {
     /// Returns the test for a commit quorum. It must include the leader, so that the leader applies a committed entry
     /// before any other node can expose it.
-    fn is_enough(&self) -> impl Fn(&[NodeId]) -> bool + use<> {
-        let (me, members, enough) = (self.id, self.members.clone(), self.enough_members());
+    fn is_commit_quorum(&self) -> impl Fn(&[NodeId]) -> bool + use<> {
+        let (me, members, enough) = (self.id, self.members.clone(), self.quorum_size());
         let alone = self.is(Mutant::AnswerBeforeCommit);
         move |by| {
-            let held = members.iter().filter(|id| by.contains(id)).count();
-            by.contains(&me) && (alone || held >= enough(members.len()))
+            let stored = members.iter().filter(|id| by.contains(id)).count();
+            by.contains(&me) && (alone || stored >= enough(members.len()))
         }
     }
 
     /// Whether this node is the leader and its merged log is committed.
     pub(crate) fn has_merged(&self) -> bool {
-        matches!(&self.role, RoleState::Leader(leader) if leader.merged_last <= self.log.whole())
+        matches!(&self.role, RoleState::Leader(leader) if leader.merged_last <= self.log.committed_prefix())
     }
 
     pub(crate) fn on_merged(&mut self, from: NodeId) {
-        let is_enough = self.is_enough();
+        let is_commit_quorum = self.is_commit_quorum();
         let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
@@ -150,32 +150,32 @@ impl ParallelRaft {
             return;
         }
         leader.merged_by.push(from);
-        if is_enough(&leader.merged_by) && leader.merged_last > self.log.whole() {
-            leader.has_news = true;
+        if is_commit_quorum(&leader.merged_by) && leader.merged_last > self.log.committed_prefix() {
+            leader.has_new_commits = true;
             for index in (leader.merged_first.0..=leader.merged_last.0).map(Index) {
                 self.log.commit(index);
             }
-            self.committed_more();
+            self.on_commit_progress();
         }
     }
 
     pub(crate) fn on_appended(&mut self, from: NodeId, first: Index, count: usize) {
-        let is_enough = self.is_enough();
+        let is_commit_quorum = self.is_commit_quorum();
         let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
-        let committed = leader.note_held(from, first, count, is_enough);
+        let committed = leader.record_ack(from, first, count, is_commit_quorum);
         if committed.is_empty() {
             return;
         }
-        leader.has_news = true;
+        leader.has_new_commits = true;
         for index in committed {
             self.log.commit(index);
         }
-        self.committed_more();
+        self.on_commit_progress();
     }
 
-    fn committed_more(&mut self) {
+    fn on_commit_progress(&mut self) {
         self.apply_committed();
         self.append_waiting();
         self.confirm_reads();
@@ -183,7 +183,7 @@ impl ParallelRaft {
 
     /// Whether another entry may be appended: the look-behind buffer must cover the longest possible hole.
     pub(crate) fn has_room(&self) -> bool {
-        let end = self.log.whole().0 + self.options.look_behind_entries;
+        let end = self.log.committed_prefix().0 + self.options.look_behind_entries;
         self.has_merged() && matches!(&self.role, RoleState::Leader(leader) if leader.next.0 <= end)
     }
 
@@ -193,48 +193,48 @@ impl ParallelRaft {
         if let RoleState::Leader(leader) = &mut self.role {
             let index = leader.next;
             leader.next = index.next();
-            let open = Open {
-                held_by: Vec::new(),
+            let uncommitted = Uncommitted {
+                acked_by: Vec::new(),
                 since: now,
             };
-            leader.open.insert(index, open);
+            leader.uncommitted.insert(index, uncommitted);
             self.accept(index, Entry { term, payload }, false);
         }
     }
 
     /// Sends new entries or, if there are none, a pending commit notification.
-    pub(crate) fn tell_news(&mut self) {
+    pub(crate) fn replicate(&mut self) {
         while let RoleState::Leader(leader) = &self.role
             && leader.unsent < leader.next
         {
             let (first, end) = (leader.unsent, leader.next);
             let (message, count) = self.entries_in(first, end);
-            self.tell_others(&message);
+            self.broadcast(&message);
             let term = self.term;
-            self.vouch(self.id, Message::Appended { term, first, count });
+            self.acknowledge(self.id, Message::Appended { term, first, count });
             if let RoleState::Leader(leader) = &mut self.role {
                 leader.unsent = first.plus(count);
-                leader.has_news = false;
+                leader.has_new_commits = false;
             }
         }
         if let RoleState::Leader(leader) = &mut self.role
-            && std::mem::take(&mut leader.has_news)
+            && std::mem::take(&mut leader.has_new_commits)
         {
             let (term, committed) = (self.term, self.committed());
-            self.tell_others(&Message::Commit { term, committed });
+            self.broadcast(&Message::Commit { term, committed });
         }
     }
 
     /// Builds an `Append` with as many entries of `first..end` as fit, and their look-behind buffer.
     fn entries_in(&self, first: Index, end: Index) -> (Message, usize) {
         let most = self.options.message_entries_max;
-        let entries = self.log.row(first, end, most, MESSAGE_BYTES_MAX);
+        let entries = self.log.range(first, end, most, MESSAGE_BYTES_MAX);
         let count = entries.len();
         let reach = Index(first.0.saturating_sub(self.options.look_behind_entries));
         // Omit the footprints of merged entries, which are never overtaken, and of entries that every member has.
         let since = reach
-            .max(self.followed.began.last.next())
-            .max(self.held_by_all().next());
+            .max(self.follower.began.last.next())
+            .max(self.replicated_to_all().next());
         let message = Message::Append {
             term: self.term,
             first,
@@ -246,7 +246,7 @@ impl ParallelRaft {
     }
 
     /// The end of the prefix that every member has.
-    fn held_by_all(&self) -> Index {
+    fn replicated_to_all(&self) -> Index {
         let RoleState::Leader(leader) = &self.role else {
             return Index(0);
         };
@@ -256,7 +256,7 @@ impl ParallelRaft {
 
     fn committed(&self) -> Committed {
         Committed {
-            whole: self.log.whole(),
+            whole: self.log.committed_prefix(),
             beyond: self.log.committed_beyond(),
         }
     }
@@ -266,31 +266,31 @@ impl ParallelRaft {
         let RoleState::Leader(leader) = &self.role else {
             return;
         };
-        if self.now < leader.next_look {
+        if self.now < leader.next_check {
             if self.now >= leader.next_heartbeat {
-                self.beat();
+                self.heartbeat();
             }
             return;
         }
         let timeout = self.options.leader_quorum_timeout_us;
-        let answers = |id: NodeId| {
-            let heard = leader.peers.get(&id);
-            id == self.id || heard.is_some_and(|peer| self.now.micros_since(peer.heard_at) < timeout)
+        let is_responsive = |id: NodeId| {
+            let known = leader.peers.get(&id);
+            id == self.id || known.is_some_and(|peer| self.now.micros_since(peer.last_contact) < timeout)
         };
-        if !self.is_majority(answers) {
+        if !self.is_majority(is_responsive) {
             self.become_follower(None);
             return;
         }
-        let next_look = self.now.plus_micros(self.options.heartbeat_interval_us);
+        let next_check = self.now.plus_micros(self.options.heartbeat_interval_us);
         if let RoleState::Leader(leader) = &mut self.role {
-            leader.next_look = next_look;
+            leader.next_check = next_check;
         }
-        self.beat();
-        self.repeat_overdue();
+        self.heartbeat();
+        self.retransmit_overdue();
     }
 
     /// Starts a heartbeat round.
-    pub(crate) fn beat(&mut self) {
+    pub(crate) fn heartbeat(&mut self) {
         let (term, committed) = (self.term, self.committed());
         let next = self.now.plus_micros(self.options.heartbeat_interval_us);
         let RoleState::Leader(leader) = &mut self.role else {
@@ -300,7 +300,7 @@ impl ParallelRaft {
         leader.round_wanted = false;
         leader.next_heartbeat = next;
         let round = leader.round;
-        self.tell_others(&Message::Heartbeat {
+        self.broadcast(&Message::Heartbeat {
             term,
             round,
             committed,
@@ -314,7 +314,7 @@ impl ParallelRaft {
         if let RoleState::Leader(leader) = &mut self.role
             && let Some(peer) = leader.peers.get_mut(&from)
         {
-            peer.heard_at = now;
+            peer.last_contact = now;
             peer.round = peer.round.max(round);
             peer.whole = peer.whole.max(whole);
             self.confirm_reads();
@@ -322,20 +322,20 @@ impl ParallelRaft {
     }
 
     /// The latest heartbeat round that a majority has acknowledged.
-    pub(crate) fn answered_round(&self) -> u64 {
+    pub(crate) fn acknowledged_round(&self) -> u64 {
         let RoleState::Leader(leader) = &self.role else {
             return 0;
         };
-        let answered = |id| match leader.peers.get(&id) {
+        let acknowledged = |id| match leader.peers.get(&id) {
             Some(peer) if id != self.id => peer.round,
             _ => leader.round,
         };
-        self.quorum().highest_reached_by(self.enough_members(), answered)
+        self.quorum().highest_reached_by(self.quorum_size(), acknowledged)
     }
 
     /// Retransmits the merged log or overdue entries to each member that has not acknowledged them.
-    fn repeat_overdue(&mut self) {
-        let after_us = REPEAT_AFTER_HEARTBEATS * self.options.heartbeat_interval_us;
+    fn retransmit_overdue(&mut self) {
+        let after_us = RETRANSMIT_AFTER_HEARTBEATS * self.options.heartbeat_interval_us;
         for id in self.others() {
             let RoleState::Leader(leader) = &self.role else {
                 return;
@@ -364,25 +364,28 @@ mod tests {
         let members = [NodeId(1), NodeId(2), NodeId(3)];
         let mut leader = Leader::new(Index(1), Index(4), &members, Time(0));
         for index in 5..8 {
-            let open = Open {
-                held_by: vec![NodeId(1)],
+            let uncommitted = Uncommitted {
+                acked_by: vec![NodeId(1)],
                 since: Time(0),
             };
-            leader.open.insert(Index(index), open);
+            leader.uncommitted.insert(Index(index), uncommitted);
         }
         let majority = |by: &[NodeId]| by.len() >= 2;
         assert_eq!(
-            leader.note_held(NodeId(1), Index(5), 3, majority),
+            leader.record_ack(NodeId(1), Index(5), 3, majority),
             [],
-            "told twice"
+            "a duplicate"
         );
-        assert_eq!(leader.note_held(NodeId(2), Index(6), 1, majority), [Index(6)]);
-        let row = |first, end| (Index(first), Index(end));
-        assert_eq!(leader.overdue_at(NodeId(3), Time(9), 9), [row(5, 6), row(7, 8)]);
+        assert_eq!(leader.record_ack(NodeId(2), Index(6), 1, majority), [Index(6)]);
+        let range = |first, end| (Index(first), Index(end));
+        assert_eq!(
+            leader.overdue_at(NodeId(3), Time(9), 9),
+            [range(5, 6), range(7, 8)]
+        );
         assert_eq!(leader.overdue_at(NodeId(3), Time(8), 9), [], "too early");
         assert_eq!(leader.overdue_at(NodeId(1), Time(9), 9), []);
         assert_eq!(
-            leader.note_held(NodeId(3), Index(1), 9, majority),
+            leader.record_ack(NodeId(3), Index(1), 9, majority),
             [Index(5), Index(7)]
         );
     }

@@ -10,11 +10,11 @@ use crate::message::{Entry, Index, Needed, Payload, Snapshot, Term};
 pub(crate) struct Log {
     /// The entries up to here have been compacted.
     base: Index,
-    held: BTreeMap<Index, Held>,
+    stored: BTreeMap<Index, StoredEntry>,
     /// The latest snapshot. Its index is at least `base`.
     snapshot: Option<Snapshot>,
     /// The end of the committed prefix: all entries up to here are known to be committed.
-    whole: Index,
+    committed_prefix: Index,
     /// The last entry known to be committed.
     last_committed: Index,
     /// The last committed write to each key.
@@ -23,7 +23,7 @@ pub(crate) struct Log {
 
 /// An entry with its local metadata.
 #[derive(Debug)]
-pub(crate) struct Held {
+pub(crate) struct StoredEntry {
     pub(crate) entry: Entry,
     pub(crate) footprint: Footprint,
     /// The log position that makes the entry durable.
@@ -39,60 +39,62 @@ impl Log {
 
     /// The highest stored index, or `base` if there are no entries.
     pub(crate) fn last(&self) -> Index {
-        self.held.last_key_value().map_or(self.base, |(index, _)| *index)
+        self.stored
+            .last_key_value()
+            .map_or(self.base, |(index, _)| *index)
     }
 
-    pub(crate) fn whole(&self) -> Index {
-        self.whole
+    pub(crate) fn committed_prefix(&self) -> Index {
+        self.committed_prefix
     }
 
     pub(crate) fn last_committed(&self) -> Index {
         self.last_committed
     }
 
-    pub(crate) fn get(&self, index: Index) -> Option<&Held> {
-        self.held.get(&index)
+    pub(crate) fn get(&self, index: Index) -> Option<&StoredEntry> {
+        self.stored.get(&index)
     }
 
     /// Stores an entry, unless its index has been compacted.
-    pub(crate) fn put(&mut self, index: Index, held: Held) {
+    pub(crate) fn put(&mut self, index: Index, stored: StoredEntry) {
         if index > self.base {
-            self.held.insert(index, held);
+            self.stored.insert(index, stored);
         }
     }
 
     /// Drops the ghost entries: those after `last` from terms before `term`.
     pub(crate) fn drop_ghosts(&mut self, last: Index, term: Term) {
-        self.held
-            .retain(|index, held| *index <= last || held.entry.term >= term);
+        self.stored
+            .retain(|index, stored| *index <= last || stored.entry.term >= term);
     }
 
     /// Marks an entry as committed, if it is stored.
     pub(crate) fn commit(&mut self, index: Index) {
-        let Some(held) = self.held.get_mut(&index).filter(|held| !held.committed) else {
+        let Some(stored) = self.stored.get_mut(&index).filter(|stored| !stored.committed) else {
             return;
         };
-        held.committed = true;
+        stored.committed = true;
         self.last_committed = self.last_committed.max(index);
-        if held.footprint.writes {
-            for key in &held.footprint.keys {
+        if stored.footprint.writes {
+            for key in &stored.footprint.keys {
                 let last = self.writers.entry(*key).or_default();
                 *last = index.max(*last);
             }
         }
         while self
-            .held
-            .get(&self.whole.next())
-            .is_some_and(|held| held.committed)
+            .stored
+            .get(&self.committed_prefix.next())
+            .is_some_and(|stored| stored.committed)
         {
-            self.whole = self.whole.next();
+            self.committed_prefix = self.committed_prefix.next();
         }
     }
 
     /// The committed entries after the committed prefix.
     pub(crate) fn committed_beyond(&self) -> Vec<Index> {
-        let after = self.held.range(self.whole.next()..);
-        let committed = after.filter(|(_, held)| held.committed);
+        let after = self.stored.range(self.committed_prefix.next()..);
+        let committed = after.filter(|(_, stored)| stored.committed);
         committed.map(|(index, _)| *index).collect()
     }
 
@@ -104,28 +106,28 @@ impl Log {
 
     /// The stored entries from `first` on.
     pub(crate) fn entries_from(&self, first: Index) -> impl Iterator<Item = (Index, &Entry)> {
-        let held = self.held.range(first..);
-        held.map(|(index, held)| (*index, &held.entry))
+        let stored = self.stored.range(first..);
+        stored.map(|(index, stored)| (*index, &stored.entry))
     }
 
     /// The entries of `first..end`, up to the first hole. Returns at most `most` entries and about `max_bytes`, but at
     /// least one entry if there is any.
-    pub(crate) fn row(&self, first: Index, end: Index, most: usize, max_bytes: usize) -> Vec<Entry> {
+    pub(crate) fn range(&self, first: Index, end: Index, most: usize, max_bytes: usize) -> Vec<Entry> {
         let mut bytes = 0;
-        let held = (first.0..end.0).map_while(|index| self.held.get(&Index(index)));
+        let stored = (first.0..end.0).map_while(|index| self.stored.get(&Index(index)));
         let fits = |entry: &&Entry| {
             let fits = bytes < max_bytes;
             bytes += entry.payload.approximate_bytes();
             fits
         };
-        let entries = held.take(most).map(|held| &held.entry);
+        let entries = stored.take(most).map(|stored| &stored.entry);
         entries.take_while(fits).cloned().collect()
     }
 
     /// The footprints of the entries in `first..end`, which must have no holes.
     pub(crate) fn footprints(&self, first: Index, end: Index) -> Vec<Footprint> {
-        let held = self.held.range(first..end);
-        held.map(|(_, held)| held.footprint.clone()).collect()
+        let stored = self.stored.range(first..end);
+        stored.map(|(_, stored)| stored.footprint.clone()).collect()
     }
 
     pub(crate) fn snapshot(&self) -> Option<&Snapshot> {
@@ -140,19 +142,19 @@ impl Log {
     pub(crate) fn compact(&mut self, snapshot: Snapshot, keep: u64) {
         let base = Index(snapshot.index.0.saturating_sub(keep));
         if base > self.base {
-            self.held = self.held.split_off(&base.next());
+            self.stored = self.stored.split_off(&base.next());
             self.base = base;
             self.writers.retain(|_, index| *index > base);
         }
-        if snapshot.index > self.whole {
-            self.whole = snapshot.index;
+        if snapshot.index > self.committed_prefix {
+            self.committed_prefix = snapshot.index;
             // Entries after the snapshot may already be committed, and extend the prefix.
             while self
-                .held
-                .get(&self.whole.next())
-                .is_some_and(|held| held.committed)
+                .stored
+                .get(&self.committed_prefix.next())
+                .is_some_and(|stored| stored.committed)
             {
-                self.whole = self.whole.next();
+                self.committed_prefix = self.committed_prefix.next();
             }
         }
         self.snapshot = Some(snapshot);
@@ -160,7 +162,7 @@ impl Log {
 }
 
 /// An entry that fills a hole.
-pub(crate) const HOLE: Payload = Payload::Noop;
+pub(crate) const NOOP: Payload = Payload::Noop;
 
 #[cfg(test)]
 mod tests {
@@ -169,16 +171,16 @@ mod tests {
     fn log(entries: &[(u64, u64)]) -> Log {
         let mut log = Log::default();
         for (index, term) in entries {
-            let held = Held {
+            let stored = StoredEntry {
                 entry: Entry {
                     term: Term(*term),
-                    payload: HOLE,
+                    payload: NOOP,
                 },
                 footprint: Footprint::new(vec![*index % 2], true),
                 position: 0,
                 committed: false,
             };
-            log.put(Index(*index), held);
+            log.put(Index(*index), stored);
         }
         log
     }
@@ -195,23 +197,26 @@ mod tests {
         let mut log = log(&[(1, 1), (2, 1), (3, 1), (5, 1)]);
         [3, 5, 4].into_iter().for_each(|index| log.commit(Index(index)));
         assert_eq!(
-            (log.whole(), log.committed_beyond()),
+            (log.committed_prefix(), log.committed_beyond()),
             (Index(0), vec![Index(3), Index(5)])
         );
         assert_eq!(log.needed_for(1), Needed::Entry(Index(5)));
         [1, 2].into_iter().for_each(|index| log.commit(Index(index)));
-        assert_eq!((log.whole(), log.committed_beyond()), (Index(3), vec![Index(5)]));
+        assert_eq!(
+            (log.committed_prefix(), log.committed_beyond()),
+            (Index(3), vec![Index(5)])
+        );
         log.compact(snapshot(4), 1);
-        assert_eq!((log.whole(), log.base()), (Index(5), Index(3)));
+        assert_eq!((log.committed_prefix(), log.base()), (Index(5), Index(3)));
         assert_eq!(
             log.needed_for(0),
             Needed::All(Index(3)),
-            "the log no longer tells"
+            "the write was compacted"
         );
     }
 
     #[test]
-    fn ghosts_are_what_earlier_terms_left_behind_the_merged_log() {
+    fn entries_of_earlier_terms_after_the_merged_log_are_dropped() {
         let mut log = log(&[(1, 1), (2, 1), (3, 1), (4, 2)]);
         log.drop_ghosts(Index(2), Term(2));
         let left: Vec<u64> = log.entries_from(Index(1)).map(|(index, _)| index.0).collect();
@@ -219,12 +224,12 @@ mod tests {
     }
 
     #[test]
-    fn a_hole_ends_what_is_read_in_one_go() {
+    fn a_range_stops_at_the_first_hole() {
         let log = log(&[(1, 1), (2, 1), (4, 1)]);
-        let count = |first, end, most, bytes| log.row(Index(first), Index(end), most, bytes).len();
+        let count = |first, end, most, bytes| log.range(Index(first), Index(end), most, bytes).len();
         assert_eq!(count(1, 9, 9, 999), 2);
         assert_eq!(count(1, 9, 1, 999), 1);
-        assert_eq!(count(1, 9, 9, 1), 1, "one at least");
+        assert_eq!(count(1, 9, 9, 1), 1, "at least one");
         assert_eq!(count(3, 9, 9, 999), 0);
     }
 }

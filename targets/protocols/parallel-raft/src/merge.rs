@@ -9,7 +9,7 @@
 //! term ended. Entries of earlier terms beyond that index were not committed and never will be.
 
 use crate::leader::Leader;
-use crate::log::HOLE;
+use crate::log::NOOP;
 use crate::message::{Entry, Index, Message, Payload, Report};
 use crate::node::RoleState;
 use crate::{Mutant, ParallelRaft};
@@ -22,8 +22,9 @@ pub(crate) fn merge(whole: Index, own: &Report, others: &[Report], mutant: Optio
         mutant != Some(Mutant::GhostRevived) && reports().any(ended_before)
     };
     let mut latest: std::collections::BTreeMap<Index, &Entry> = std::collections::BTreeMap::new();
-    let is_asked = |report: &&Report| mutant != Some(Mutant::HoleFilledBlindly) || std::ptr::eq(*report, own);
-    for (index, entry) in reports().filter(is_asked).flat_map(|report| &report.entries) {
+    let is_consulted =
+        |report: &&Report| mutant != Some(Mutant::HoleFilledBlindly) || std::ptr::eq(*report, own);
+    for (index, entry) in reports().filter(is_consulted).flat_map(|report| &report.entries) {
         let is_later = latest.get(index).is_none_or(|known| known.term < entry.term);
         if *index > whole && is_later && !is_ghost(*index, entry) {
             latest.insert(*index, entry);
@@ -38,7 +39,7 @@ pub(crate) fn merge(whole: Index, own: &Report, others: &[Report], mutant: Optio
     let at = |index| {
         latest
             .get(&Index(index))
-            .map_or(HOLE, |entry| entry.payload.clone())
+            .map_or(NOOP, |entry| entry.payload.clone())
     };
     (whole.0 + 1..=last.0).map(at).collect()
 }
@@ -46,20 +47,20 @@ pub(crate) fn merge(whole: Index, own: &Report, others: &[Report], mutant: Optio
 impl ParallelRaft {
     /// Starts the term with the merged log. It is committed as a unit before new entries are appended, so that none
     /// overtakes an uncommitted entry of an earlier term.
-    pub(crate) fn lead_with(&mut self, own: &Report, others: &[Report]) {
-        let whole = self.log.whole();
+    pub(crate) fn become_leader_with(&mut self, own: &Report, others: &[Report]) {
+        let whole = self.log.committed_prefix();
         let entries = merge(whole, own, others, self.options.mutant);
         let last = whole.plus(entries.len());
         self.role = RoleState::Leader(Box::new(Leader::new(whole.next(), last, &self.members, self.now)));
-        self.take_merged(self.term, whole.next(), entries);
+        self.install_merged(self.term, whole.next(), entries);
         let term = self.term;
-        self.vouch(self.id, Message::Merged { term });
+        self.acknowledge(self.id, Message::Merged { term });
         for id in self.others() {
             self.send_merged(id);
         }
-        self.beat();
+        self.heartbeat();
         if let RoleState::Leader(leader) = &mut self.role {
-            leader.next_look = leader.next_heartbeat;
+            leader.next_check = leader.next_heartbeat;
         }
     }
 
@@ -68,7 +69,7 @@ impl ParallelRaft {
         if let RoleState::Leader(leader) = &self.role {
             let end = leader.merged_last.next();
             let first = leader.merged_first.max(self.log.base().next()).min(end);
-            let entries = self.log.row(first, end, usize::MAX, usize::MAX);
+            let entries = self.log.range(first, end, usize::MAX, usize::MAX);
             let entries = entries.into_iter().map(|entry| entry.payload).collect();
             let term = self.term;
             self.out.send(to, Message::Merge { term, first, entries });
@@ -118,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn holes_are_filled_from_whoever_holds_the_entry() {
+    fn holes_are_filled_from_any_voter() {
         let own = report(1, 0, &[(1, 1, b'a'), (4, 1, b'd')]);
         let other = report(1, 0, &[(2, 1, b'b'), (4, 1, b'd'), (5, 1, b'e')]);
         assert_eq!(merged(&own, &other), "ab-de");
@@ -134,11 +135,11 @@ mod tests {
     }
 
     #[test]
-    fn a_ghost_stays_dead() {
+    fn a_ghost_entry_is_not_merged() {
         let own = report(1, 0, &[(2, 1, b'g')]);
         let other = report(2, 1, &[(1, 2, b'x'), (3, 2, b'z')]);
         assert_eq!(merged(&own, &other), "x-z");
         let whole = report(2, 2, &[(1, 2, b'x'), (3, 2, b'z')]);
-        assert_eq!(merged(&own, &whole), "xgz", "the merged log had this place");
+        assert_eq!(merged(&own, &whole), "xgz", "the merged log covered this index");
     }
 }

@@ -10,9 +10,9 @@ use splitbrain_consensus::{Effect, Incarnation, NodeId, Output, Refusal, Request
 use crate::apply::Applier;
 use crate::catch_up::CatchUpState;
 use crate::election::Candidacy;
-use crate::follower::Followed;
+use crate::follower::FollowerState;
 use crate::leader::Leader;
-use crate::log::{Held, Log};
+use crate::log::{Log, StoredEntry};
 use crate::message::{Beginning, Entry, Index, Message, Payload, Record, Term};
 use crate::options::Options;
 use crate::reads::Reader;
@@ -38,13 +38,13 @@ pub struct ParallelRaft {
     /// The log position that makes the term and vote durable.
     pub(crate) vote_position: u64,
     pub(crate) log: Log,
-    pub(crate) followed: Followed,
+    pub(crate) follower: FollowerState,
     pub(crate) applier: Applier,
     pub(crate) role: RoleState,
     /// When the leader was last heard from.
-    pub(crate) heard_at: Option<Time>,
+    pub(crate) last_contact: Option<Time>,
     /// When the election timeout expires.
-    pub(crate) patience_ends: Time,
+    pub(crate) election_deadline: Time,
 
     pub(crate) catch_up: CatchUpState,
     pub(crate) waiting: Waiting,
@@ -78,11 +78,11 @@ impl ParallelRaft {
             voted_for: None,
             vote_position: 0,
             log: Log::default(),
-            followed: Followed::default(),
+            follower: FollowerState::default(),
             applier: Applier::default(),
             role: RoleState::Follower { leader: None },
-            heard_at: None,
-            patience_ends: now,
+            last_contact: None,
+            election_deadline: now,
             catch_up: CatchUpState::default(),
             waiting: Waiting::default(),
             reader: Reader::default(),
@@ -92,7 +92,7 @@ impl ParallelRaft {
             node.replay(record);
         }
         node.applier.floor = node.log.last();
-        node.reset_patience();
+        node.reset_election_timer();
         node
     }
 
@@ -101,13 +101,13 @@ impl ParallelRaft {
             Record::Vote { term, voted_for } => (self.term, self.voted_for) = (term, voted_for),
             Record::Entry { index, entry } => self.hold(index, entry, 0, false),
             Record::Began(beginning) => self.begin(beginning),
-            Record::Snapshot(snapshot) => self.begin_with(snapshot),
+            Record::Snapshot(snapshot) => self.install_snapshot(snapshot),
         }
     }
 
     /// Records the start of a term and drops the ghost entries of earlier terms.
     pub(crate) fn begin(&mut self, beginning: Beginning) {
-        self.followed.began = beginning;
+        self.follower.began = beginning;
         if !self.is(Mutant::GhostRevived) {
             self.log.drop_ghosts(beginning.last, beginning.term);
         }
@@ -119,7 +119,7 @@ impl ParallelRaft {
 
     /// Whether the members that satisfy `agrees` form a majority.
     pub(crate) fn is_majority(&self, agrees: impl Fn(NodeId) -> bool) -> bool {
-        self.quorum().is_reached_by(self.enough_members(), agrees)
+        self.quorum().is_reached_by(self.quorum_size(), agrees)
     }
 
     pub(crate) fn quorum(&self) -> Quorum<'_> {
@@ -130,7 +130,7 @@ impl ParallelRaft {
     }
 
     /// The function from cluster size to quorum size.
-    pub(crate) fn enough_members(&self) -> fn(usize) -> usize {
+    pub(crate) fn quorum_size(&self) -> fn(usize) -> usize {
         if self.is(Mutant::MajorityAsHalf) {
             |members| (members / 2).max(1)
         } else {
@@ -139,7 +139,7 @@ impl ParallelRaft {
     }
 
     /// Whether the request is from a client of this incarnation of this node.
-    pub(crate) fn is_mine(&self, id: RequestId) -> bool {
+    pub(crate) fn is_local_request(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }
 
@@ -148,7 +148,7 @@ impl ParallelRaft {
         others.copied().collect()
     }
 
-    pub(crate) fn tell_others(&mut self, message: &Message) {
+    pub(crate) fn broadcast(&mut self, message: &Message) {
         for id in self.others() {
             self.out.send(id, message.clone());
         }
@@ -156,14 +156,14 @@ impl ParallelRaft {
 
     /// Refuses a local client's request.
     pub(crate) fn refuse(&mut self, id: RequestId, refusal: Refusal) {
-        debug_assert!(self.is_mine(id), "the node of a client answers it");
+        debug_assert!(self.is_local_request(id), "only the client's node responds to it");
         self.out.effect(Effect::Refuse { id, refusal });
     }
 
     /// Restarts the randomized election timer.
-    pub(crate) fn reset_patience(&mut self) {
+    pub(crate) fn reset_election_timer(&mut self) {
         let least = self.options.election_timeout_us;
-        self.patience_ends = self.now.plus_micros(least + self.rng.next_u64() % least);
+        self.election_deadline = self.now.plus_micros(least + self.rng.next_u64() % least);
     }
 
     /// Persists term and vote.
@@ -174,7 +174,7 @@ impl ParallelRaft {
     }
 
     /// Sends an acknowledgment once all records written so far are durable.
-    pub(crate) fn vouch(&mut self, to: NodeId, message: Message) {
+    pub(crate) fn acknowledge(&mut self, to: NodeId, message: Message) {
         if self.is(Mutant::AckBeforeSync) {
             self.out.send_without_disk(to, message);
         } else {
@@ -200,13 +200,13 @@ impl ParallelRaft {
 
     fn hold(&mut self, index: Index, entry: Entry, position: u64, committed: bool) {
         let footprint = self.footprint(&entry.payload);
-        let held = Held {
+        let stored = StoredEntry {
             entry,
             footprint,
             position,
             committed: false,
         };
-        self.log.put(index, held);
+        self.log.put(index, stored);
         if committed {
             self.log.commit(index);
         }

@@ -26,7 +26,7 @@ impl Protocol for ParallelRaft {
         self.now = self.now.max(now);
         match self.role {
             RoleState::Leader(_) => self.leader_tick(),
-            _ if self.now >= self.patience_ends => self.election_timeout_passed(),
+            _ if self.now >= self.election_deadline => self.election_timeout_passed(),
             _ => {}
         }
         self.drop_overdue();
@@ -35,8 +35,8 @@ impl Protocol for ParallelRaft {
 
     fn deadline(&self) -> Time {
         match &self.role {
-            RoleState::Leader(leader) => leader.next_heartbeat.min(leader.next_look),
-            _ => self.patience_ends,
+            RoleState::Leader(leader) => leader.next_heartbeat.min(leader.next_check),
+            _ => self.election_deadline,
         }
     }
 
@@ -58,7 +58,7 @@ impl Protocol for ParallelRaft {
 
     fn persisted(&mut self, position: u64) {
         self.out.persisted(position);
-        self.hear_itself();
+        self.deliver_to_self();
         self.apply_committed();
     }
 
@@ -88,11 +88,11 @@ impl Protocol for ParallelRaft {
 
     fn ready(&mut self) -> Ready<Message, Record> {
         if matches!(&self.role, RoleState::Leader(leader) if leader.round_wanted) {
-            self.beat();
+            self.heartbeat();
         }
-        self.tell_news();
-        while self.hear_itself() {
-            self.tell_news();
+        self.replicate();
+        while self.deliver_to_self() {
+            self.replicate();
         }
         self.out.take()
     }
@@ -107,7 +107,7 @@ impl Protocol for ParallelRaft {
             role,
             term: self.term.0,
             leader,
-            committed: Version(self.log.whole().0),
+            committed: Version(self.log.committed_prefix().0),
             applied: Version(self.applier.applied.0),
             last: Version(self.log.last().0),
             catch_up: match self.catch_up.incoming {
@@ -128,13 +128,13 @@ impl Protocol for ParallelRaft {
 
 impl ParallelRaft {
     /// Delivers this node's messages to itself whose records are durable. Returns whether there were any.
-    fn hear_itself(&mut self) -> bool {
-        let mut heard = false;
+    fn deliver_to_self(&mut self) -> bool {
+        let mut delivered = false;
         while let Some(message) = self.out.next_to_self() {
             self.dispatch(self.id, message);
-            heard = true;
+            delivered = true;
         }
-        heard
+        delivered
     }
 
     fn dispatch(&mut self, from: NodeId, message: Message) {
@@ -148,11 +148,11 @@ impl ParallelRaft {
                 offset,
                 bytes,
                 done,
-            } => self.on_snapshot_piece(from, index, offset, &bytes, done),
+            } => self.on_snapshot_chunk(from, index, offset, &bytes, done),
             Message::Forward { term, payload } => self.on_forward(term, payload),
             Message::ReadIndex { term, id, key } => self.on_read_index(term, id, key),
             Message::ReadIndexReply { id, needed } => self.on_read_index_reply(id, needed),
-            Message::Deposed { term } => self.adopt(term),
+            Message::Deposed { term } => self.adopt_term(term),
             Message::RequestVote { term, .. }
             | Message::Merge { term, .. }
             | Message::Append { term, .. }
@@ -172,7 +172,7 @@ impl ParallelRaft {
             | Message::Merged { term }
             | Message::Appended { term, .. }
             | Message::Alive { term, .. } => {
-                self.adopt(term);
+                self.adopt_term(term);
                 if term == self.term {
                     self.dispatch_current(from, message);
                 }
@@ -197,8 +197,8 @@ impl ParallelRaft {
             Message::Appended { first, count, .. } => self.on_appended(from, first, count),
             Message::Commit { committed, .. } => {
                 self.follow(from);
-                self.hear_committed(&committed);
-                self.ask_if_late(from);
+                self.on_commit_notification(&committed);
+                self.catch_up_if_overdue(from);
             }
             Message::Heartbeat {
                 term,
@@ -206,9 +206,9 @@ impl ParallelRaft {
                 committed,
             } => {
                 self.follow(from);
-                self.hear_committed(&committed);
-                self.answer_heartbeat(from, term, round);
-                self.ask_if_behind(from);
+                self.on_commit_notification(&committed);
+                self.acknowledge_heartbeat(from, term, round);
+                self.catch_up_if_behind(from);
             }
             Message::Alive { round, whole, .. } => self.on_alive(from, round, whole),
             other => unreachable!("{other:?} is handled whatever its term"),
@@ -216,8 +216,8 @@ impl ParallelRaft {
     }
 
     /// Acknowledges a heartbeat once the current term is durable.
-    fn answer_heartbeat(&mut self, leader: NodeId, term: Term, round: u64) {
-        let whole = self.log.whole();
+    fn acknowledge_heartbeat(&mut self, leader: NodeId, term: Term, round: u64) {
+        let whole = self.log.committed_prefix();
         let alive = Message::Alive { term, round, whole };
         if self.out.is_persisted(self.vote_position) {
             self.out.send(leader, alive);

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Effect, Refusal, RequestId, Time};
 
-use crate::footprint::short;
+use crate::footprint::fold_key;
 use crate::message::{Message, Needed, Payload, Term};
 use crate::node::RoleState;
 use crate::{Mutant, ParallelRaft};
@@ -32,7 +32,7 @@ splitbrain_consensus::read_modes!(ReadMode: Log = "log", ReadIndex = "read-index
 #[derive(Debug, Default)]
 pub(crate) struct Reader {
     /// Reads awaiting the leader's response, by request number.
-    asked: BTreeMap<u64, WaitingRead>,
+    unconfirmed: BTreeMap<u64, WaitingRead>,
     /// Reads waiting for entries to be applied.
     waiting: Vec<(Needed, WaitingRead)>,
 }
@@ -55,25 +55,25 @@ pub(crate) struct LeaderRead {
 
 impl ParallelRaft {
     pub(crate) fn start_read(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {
-        let concerns = (self.options.query_concerns)(&query);
-        match (mode, concerns.as_slice()) {
-            (ReadMode::Local, _) if self.may_show_local_state() => {
+        let keys = (self.options.query_concerns)(&query);
+        match (mode, keys.as_slice()) {
+            (ReadMode::Local, _) if self.may_serve_local_reads() => {
                 self.out.effect(Effect::Read { id, query });
             }
             (ReadMode::Local, _) => self.refuse(id, Refusal::Unavailable),
-            (ReadMode::ReadIndex, [key]) => self.ask_for_index(id, short(*key), query),
+            (ReadMode::ReadIndex, [key]) => self.request_read_index(id, fold_key(*key), query),
             (ReadMode::ReadIndex | ReadMode::Log, _) => self.submit(Payload::Read { id, query }),
         }
     }
 
     /// Whether local reads are monotonic per key: everything that may have been applied before the last restart has
     /// been applied again, and a crash would not lose the state.
-    fn may_show_local_state(&self) -> bool {
+    fn may_serve_local_reads(&self) -> bool {
         let caught_up = self.applier.applied >= self.applier.floor || self.is(Mutant::LocalReadAfterRestart);
         caught_up && self.out.is_persisted(self.catch_up.restored_position)
     }
 
-    fn ask_for_index(&mut self, id: RequestId, key: u32, query: Vec<u8>) {
+    fn request_read_index(&mut self, id: RequestId, key: u32, query: Vec<u8>) {
         let (term, since) = (self.term, self.now);
         match &self.role {
             RoleState::Leader(_) => {}
@@ -82,7 +82,9 @@ impl ParallelRaft {
             }
             _ => return self.refuse(id, Refusal::Unavailable),
         }
-        self.reader.asked.insert(id.seq, WaitingRead { id, query, since });
+        self.reader
+            .unconfirmed
+            .insert(id.seq, WaitingRead { id, query, since });
         self.on_read_index(term, id, key);
     }
 
@@ -103,13 +105,14 @@ impl ParallelRaft {
     /// Responds to the read index requests whose heartbeat round a majority has acknowledged. A new leader first waits
     /// for its merged log to commit, since until then it does not know which entries are committed.
     pub(crate) fn confirm_reads(&mut self) {
-        let (has_merged, mut answered) = (self.has_merged(), self.answered_round());
+        let (has_merged, mut acknowledged) = (self.has_merged(), self.acknowledged_round());
         if self.is(Mutant::ReadIndexUnconfirmed) {
-            answered = u64::MAX;
+            acknowledged = u64::MAX;
         }
         while has_merged
             && let RoleState::Leader(leader) = &mut self.role
-            && let Some(LeaderRead { id, key, .. }) = leader.reads.pop_front_if(|read| read.round <= answered)
+            && let Some(LeaderRead { id, key, .. }) =
+                leader.reads.pop_front_if(|read| read.round <= acknowledged)
         {
             let needed = self.log.needed_for(key);
             if id.node == self.id {
@@ -122,10 +125,10 @@ impl ParallelRaft {
 
     /// Serves the read, or queues it until the entries that it needs are applied.
     pub(crate) fn on_read_index_reply(&mut self, id: RequestId, needed: Needed) {
-        if !self.is_mine(id) {
+        if !self.is_local_request(id) {
             return;
         }
-        let Some(read) = self.reader.asked.remove(&id.seq) else {
+        let Some(read) = self.reader.unconfirmed.remove(&id.seq) else {
             return; // Timed out, or a duplicate response.
         };
         if self.applier.has_needed(needed) || self.is(Mutant::ReadIndexIgnored) {
@@ -147,19 +150,19 @@ impl ParallelRaft {
 
     /// Refuses the reads awaiting a former leader, which may never respond. A read has no effect, so refusing it is
     /// always safe.
-    pub(crate) fn drop_asked(&mut self) {
-        for read in std::mem::take(&mut self.reader.asked).into_values() {
+    pub(crate) fn refuse_unconfirmed_reads(&mut self) {
+        for read in std::mem::take(&mut self.reader.unconfirmed).into_values() {
             self.refuse(read.id, Refusal::Unavailable);
         }
     }
 
     /// Refuses reads that have timed out.
     pub(crate) fn drop_overdue_reads(&mut self) {
-        let (now, patience) = (self.now, 2 * self.options.election_timeout_us);
-        let is_late = |read: &WaitingRead| now.micros_since(read.since) >= patience;
+        let (now, timeout_us) = (self.now, 2 * self.options.election_timeout_us);
+        let is_late = |read: &WaitingRead| now.micros_since(read.since) >= timeout_us;
         let mut late: Vec<RequestId> = Vec::new();
-        let asked = self.reader.asked.extract_if(.., |_, read| is_late(read));
-        late.extend(asked.map(|(_, read)| read.id));
+        let unconfirmed = self.reader.unconfirmed.extract_if(.., |_, read| is_late(read));
+        late.extend(unconfirmed.map(|(_, read)| read.id));
         let waiting = self.reader.waiting.extract_if(.., |(_, read)| is_late(read));
         late.extend(waiting.map(|(_, read)| read.id));
         for id in late {

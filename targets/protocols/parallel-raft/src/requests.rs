@@ -22,7 +22,7 @@ impl ParallelRaft {
             return;
         };
         match &self.role {
-            RoleState::Leader(_) => self.take_in(payload),
+            RoleState::Leader(_) => self.enqueue(payload),
             RoleState::Follower { leader: Some(leader) } => {
                 self.out.send(*leader, Message::Forward { term, payload });
             }
@@ -37,16 +37,16 @@ impl ParallelRaft {
             && term == self.term
             && payload.id().is_some_and(|id| leader.taken.take(id))
         {
-            self.take_in(payload);
+            self.enqueue(payload);
         }
     }
 
-    fn take_in(&mut self, payload: Payload) {
+    fn enqueue(&mut self, payload: Payload) {
         if self.waiting.0.len() < WAITING_MAX {
             self.waiting.0.push_back((self.now, payload));
             self.append_waiting();
         } else {
-            self.give_up(&payload);
+            self.reject(&payload);
         }
     }
 
@@ -62,22 +62,22 @@ impl ParallelRaft {
     /// Drops the queued requests on stepping down.
     pub(crate) fn drop_waiting(&mut self) {
         for (_, payload) in std::mem::take(&mut self.waiting.0) {
-            self.give_up(&payload);
+            self.reject(&payload);
         }
     }
 
     /// Drops queued requests that have timed out.
     pub(crate) fn drop_overdue(&mut self) {
-        let (now, patience) = (self.now, 2 * self.options.election_timeout_us);
-        let is_late = |(since, _): &mut (Time, Payload)| now.micros_since(*since) >= patience;
+        let (now, timeout_us) = (self.now, 2 * self.options.election_timeout_us);
+        let is_late = |(since, _): &mut (Time, Payload)| now.micros_since(*since) >= timeout_us;
         while let Some((_, payload)) = self.waiting.0.pop_front_if(is_late) {
-            self.give_up(&payload);
+            self.reject(&payload);
         }
     }
 
     /// Refuses the request if its client is local. Remote clients get no response.
-    fn give_up(&mut self, payload: &Payload) {
-        if let Some(id) = payload.id().filter(|id| self.is_mine(*id)) {
+    fn reject(&mut self, payload: &Payload) {
+        if let Some(id) = payload.id().filter(|id| self.is_local_request(*id)) {
             self.refuse(id, Refusal::Unavailable);
         }
     }

@@ -40,9 +40,9 @@ impl StateMachine for Cells {
 }
 
 /// The keys of a command or query.
-pub(crate) fn concerns(asked: &[u8]) -> Vec<u64> {
-    let asked = text(asked);
-    let names = asked
+pub(crate) fn keys_of(request: &[u8]) -> Vec<u64> {
+    let request = text(request);
+    let names = request
         .split(',')
         .map(|part| part.split('=').next().unwrap_or_default());
     let number = |name: &str| {

@@ -9,8 +9,8 @@ use splitbrain_parallel_raft::{Mutant, Options, ParallelRaft};
 pub(crate) use splitbrain_stage::n;
 use splitbrain_stage::{Act, Node, Stage, Which};
 
-use crate::cells::{Cells, concerns};
-use crate::story;
+use crate::cells::{Cells, keys_of};
+use crate::trace;
 
 pub(crate) type Cluster = Stage<ParallelRaftAct>;
 
@@ -39,7 +39,7 @@ impl Act for ParallelRaftAct {
     }
 
     fn message(message: &Message) -> Option<String> {
-        story::message(message)
+        trace::message(message)
     }
 
     fn place(version: Version) -> String {
@@ -53,7 +53,7 @@ impl Act for ParallelRaftAct {
                 for id in cluster.ids() {
                     let held = on_disk(cluster, id);
                     let held = held.iter().map(|(index, entry)| (*index, entry));
-                    let line = format!("{id}: {}", story::list(held));
+                    let line = format!("{id}: {}", trace::list(held));
                     cluster.tell(line);
                 }
             }
@@ -64,8 +64,8 @@ impl Act for ParallelRaftAct {
 /// The default options, with an optional mutant.
 pub(crate) fn options(mutant: Option<Mutant>) -> Options {
     Options {
-        command_concerns: concerns,
-        query_concerns: concerns,
+        command_concerns: keys_of,
+        query_concerns: keys_of,
         mutant,
         ..Options::default()
     }
@@ -85,9 +85,9 @@ pub(crate) fn led(mutant: Option<Mutant>, settings: &[(&str, &str)]) -> Cluster 
 /// Advances all clocks so that no node has a recent leader, expires this node's election timeout, and delivers all
 /// messages.
 pub(crate) fn elect(cluster: &mut Cluster, id: NodeId) {
-    let patience_ms = cluster.options().election_timeout_us / 1_000;
+    let timeout_ms = cluster.options().election_timeout_us / 1_000;
     for other in cluster.ids() {
-        cluster.pass_ms(patience_ms, other);
+        cluster.pass_ms(timeout_ms, other);
     }
     cluster.time_out(id);
     cluster.deliver(&Which::default());

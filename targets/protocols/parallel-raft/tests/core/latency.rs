@@ -16,7 +16,7 @@ const LASTS_US: u64 = 4_000_000;
 struct Timed<M> {
     mode: M,
     ops: Vec<u64>,
-    asked_us: Vec<u64>,
+    invoked_us: Vec<u64>,
     latencies_us: Vec<u64>,
 }
 
@@ -27,7 +27,7 @@ impl<M: Copy> Clients<M> for Timed<M> {
 
     fn invoke(&mut self, thread: usize, now_us: u64) -> Option<ClientRequest<M>> {
         self.ops[thread] += 1;
-        self.asked_us[thread] = now_us;
+        self.invoked_us[thread] = now_us;
         let key = (self.ops[thread] * 31 + thread as u64 * 7) % 100;
         Some(if self.ops[thread].is_multiple_of(2) {
             let query = Query::Read { key }.encode();
@@ -42,7 +42,7 @@ impl<M: Copy> Clients<M> for Timed<M> {
 
     fn complete(&mut self, thread: usize, now_us: u64, outcome: ClientOutcome) {
         if now_us < LASTS_US && matches!(outcome, ClientOutcome::Result { .. }) {
-            self.latencies_us.push(now_us - self.asked_us[thread]);
+            self.latencies_us.push(now_us - self.invoked_us[thread]);
         }
     }
 }
@@ -85,7 +85,7 @@ fn latency_us<P: Simulated>(
     let mut clients = Timed {
         mode: P::read_mode(mode).expect("a mode of both"),
         ops: vec![0; CLIENTS],
-        asked_us: vec![0; CLIENTS],
+        invoked_us: vec![0; CLIENTS],
         latencies_us: Vec::new(),
     };
     let blank = Registers::new().overtaken(overtakes);

@@ -10,4 +10,4 @@ mod mutants;
 mod names;
 mod properties;
 mod simulation;
-mod story;
+mod trace;

@@ -12,23 +12,23 @@ type Scenario = fn(Option<Mutant>) -> bool;
 fn scenario(mutant: Mutant) -> Scenario {
     match mutant {
         Mutant::VoteForgotten => two_leaders_in_one_term,
-        Mutant::AckBeforeSync => answered_write_lost_by_power_failure,
+        Mutant::AckBeforeSync => acknowledged_write_lost_by_power_failure,
         Mutant::MajorityAsHalf => two_halves_that_both_commit,
-        Mutant::AnswerBeforeCommit => write_answered_by_a_leader_alone,
+        Mutant::AnswerBeforeCommit => write_acknowledged_without_replication,
         Mutant::ConflictOvertaken => later_write_undone_by_an_earlier_one,
-        Mutant::LookBehindTooShort => the_same_behind_the_longest_hole,
+        Mutant::LookBehindTooShort => later_write_undone_after_the_longest_hole,
         Mutant::MergeForgetsTail => committed_write_forgotten_by_the_next_leader,
         Mutant::HoleFilledBlindly => committed_write_replaced_by_a_noop,
         Mutant::GhostRevived => ghost_applied_after_what_replaced_it,
-        Mutant::SnapshotOvertaken => snapshot_of_more_than_it_stands_for,
+        Mutant::SnapshotOvertaken => snapshot_includes_entries_after_its_index,
         Mutant::ReadIndexUnconfirmed => stale_read_at_a_deposed_leader,
         Mutant::ReadIndexIgnored => stale_read_behind_a_hole,
-        Mutant::LocalReadAfterRestart => node_that_went_backward,
+        Mutant::LocalReadAfterRestart => non_monotonic_read_after_restart,
     }
 }
 
 #[test]
-fn every_planted_bug_shows_where_the_clean_core_behaves() {
+fn scenarios_fail_only_with_their_mutant() {
     splitbrain_stage::assert_mutants_show(MUTANTS, scenario);
 }
 
@@ -70,7 +70,7 @@ fn two_leaders_in_one_term(mutant: Option<Mutant>) -> bool {
 }
 
 /// The disks are slow, and the power fails everywhere.
-fn answered_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
+fn acknowledged_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant, &[]);
     cluster.sync_by_hand = true;
     let write = cluster.write(n(1), "x=1");
@@ -96,7 +96,7 @@ fn two_halves_that_both_commit(mutant: Option<Mutant>) -> bool {
     writes.iter().all(|write| cluster.answer(*write) == Some(&ok))
 }
 
-fn write_answered_by_a_leader_alone(mutant: Option<Mutant>) -> bool {
+fn write_acknowledged_without_replication(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant, &[]);
     cluster.partition(&[n(1)]);
     let write = cluster.write(n(1), "x=1");
@@ -116,7 +116,7 @@ fn later_write_undone_by_an_earlier_one(mutant: Option<Mutant>) -> bool {
     write_undone(led(mutant, &[]))
 }
 
-fn the_same_behind_the_longest_hole(mutant: Option<Mutant>) -> bool {
+fn later_write_undone_after_the_longest_hole(mutant: Option<Mutant>) -> bool {
     write_undone(led(mutant, &[("look-behind-entries", "1")]))
 }
 
@@ -164,7 +164,7 @@ fn ghost_applied_after_what_replaced_it(mutant: Option<Mutant>) -> bool {
 }
 
 /// `n3` has applied the fifth entry and lacks two before it. It gets them one by one, and a snapshot is due after the first.
-fn snapshot_of_more_than_it_stands_for(mutant: Option<Mutant>) -> bool {
+fn snapshot_includes_entries_after_its_index(mutant: Option<Mutant>) -> bool {
     let settings = [("snapshot-threshold-entries", "3"), ("message-entries-max", "1")];
     let mut cluster = led(mutant, &settings);
     write(&mut cluster, "a=1");
@@ -200,7 +200,7 @@ fn stale_read_behind_a_hole(mutant: Option<Mutant>) -> bool {
     cluster.answer(read) == Some(&Answer::Result("x=none".into()))
 }
 
-fn node_that_went_backward(mutant: Option<Mutant>) -> bool {
+fn non_monotonic_read_after_restart(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant, &[]);
     write(&mut cluster, "x=1");
     let before = cluster.read(n(3), ReadMode::Local, "x");

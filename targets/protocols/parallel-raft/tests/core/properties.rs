@@ -13,11 +13,11 @@ use splitbrain_stage::{Answer, Calm, Weather, weather};
 use crate::cluster::{Cluster, led};
 
 /// The retry interval during recovery, in rounds. Messages still in flight may depose a leader.
-const CALM_ROUNDS_PATIENCE: u32 = 50;
+const RETRY_ROUNDS: u32 = 50;
 
 /// A step of a randomized test.
 #[derive(Clone, Debug, Copy)]
-enum Happening {
+enum TestStep {
     Weather(Weather),
     Write(NodeId),
     /// A write of two keys at once.
@@ -25,26 +25,26 @@ enum Happening {
     Read(NodeId, ReadMode),
 }
 
-fn happening() -> impl Strategy<Value = Happening> {
+fn test_step() -> impl Strategy<Value = TestStep> {
     let node = || (1_u16..=3).prop_map(NodeId);
     let mode = prop::sample::select(ReadMode::ALL.map(|(mode, _)| mode).to_vec());
     prop_oneof![
-        177 => weather(3).prop_map(Happening::Weather),
-        14 => node().prop_map(Happening::Write),
-        4 => node().prop_map(Happening::WriteBoth),
-        10 => (node(), mode).prop_map(|(id, mode)| Happening::Read(id, mode)),
+        177 => weather(3).prop_map(TestStep::Weather),
+        14 => node().prop_map(TestStep::Write),
+        4 => node().prop_map(TestStep::WriteBoth),
+        10 => (node(), mode).prop_map(|(id, mode)| TestStep::Read(id, mode)),
     ]
 }
 
 /// The cluster and the state of the checks.
-struct Storm {
+struct FaultTest {
     cluster: Cluster,
     /// The version that the last local read returned, by node and key.
-    shown: BTreeMap<(NodeId, u64), u64>,
+    observed: BTreeMap<(NodeId, u64), u64>,
     writes: u64,
 }
 
-impl Storm {
+impl FaultTest {
     fn new(look_behind: &str) -> Self {
         let mut cluster = led(
             None,
@@ -59,24 +59,24 @@ impl Storm {
         cluster.sync_by_hand = true;
         Self {
             cluster,
-            shown: BTreeMap::new(),
+            observed: BTreeMap::new(),
             writes: 0,
         }
     }
 
-    fn happens(&mut self, happening: Happening) {
+    fn step(&mut self, test_step: TestStep) {
         let cluster = &mut self.cluster;
-        match happening {
-            Happening::Weather(weather) => cluster.suffer(weather),
-            Happening::Write(id) => {
+        match test_step {
+            TestStep::Weather(weather) => cluster.suffer(weather),
+            TestStep::Write(id) => {
                 self.writes += 1;
                 cluster.write(id, &format!("k{}={}", self.writes % 3, self.writes));
             }
-            Happening::WriteBoth(id) => {
+            TestStep::WriteBoth(id) => {
                 self.writes += 1;
                 cluster.write(id, &format!("k0={0},k{1}={0}", self.writes, 1 + self.writes % 2));
             }
-            Happening::Read(id, mode) => self.read(id, mode),
+            TestStep::Read(id, mode) => self.read(id, mode),
         }
         self.cluster.take_story();
     }
@@ -88,7 +88,7 @@ impl Storm {
             let version = answer
                 .split_once('@')
                 .map_or(0, |(_, version)| version.parse().expect("a version"));
-            let before = self.shown.insert((id, key), version).unwrap_or_default();
+            let before = self.observed.insert((id, key), version).unwrap_or_default();
             assert!(
                 version >= before,
                 "{id} showed k{key} at {before}, and then at {version}"
@@ -97,14 +97,14 @@ impl Storm {
     }
 
     /// Stops the faults and asserts that the cluster recovers.
-    fn calms_down(mut self) {
+    fn assert_recovers(mut self) {
         let calm = Calm {
             until_served: 200,
             until_equal: 20,
         };
         self.cluster.calm_down(calm, |cluster, round, is_idle| {
             let leader = cluster.ids().into_iter().find(|id| cluster.leads(*id));
-            leader.filter(|_| is_idle || round % CALM_ROUNDS_PATIENCE == 0)
+            leader.filter(|_| is_idle || round % RETRY_ROUNDS == 0)
         });
     }
 }
@@ -113,9 +113,9 @@ proptest! {
     #![proptest_config(splitbrain_stage::simulation::seeded(60))]
 
     #[test]
-    fn a_storm_breaks_nothing_and_passes(storm in prop::collection::vec(happening(), 1..500), look_behind in prop::sample::select(vec!["1", "2", "9"])) {
-        let mut cluster = Storm::new(look_behind);
-        storm.into_iter().for_each(|happening| cluster.happens(happening));
-        cluster.calms_down();
+    fn random_faults_preserve_safety_and_liveness(steps in prop::collection::vec(test_step(), 1..500), look_behind in prop::sample::select(vec!["1", "2", "9"])) {
+        let mut cluster = FaultTest::new(look_behind);
+        steps.into_iter().for_each(|test_step| cluster.step(test_step));
+        cluster.assert_recovers();
     }
 }

@@ -5,8 +5,8 @@ use splitbrain_stage::text;
 
 /// The name of a message.
 fn kind(message: &Message) -> String {
-    let told = format!("{message:?}");
-    told.split(' ').next().unwrap_or_default().to_owned()
+    let formatted = format!("{message:?}");
+    formatted.split(' ').next().unwrap_or_default().to_owned()
 }
 
 /// Formats a message. Returns `None` for heartbeats and their responses.
@@ -85,14 +85,14 @@ fn payload(payload: &Payload) -> String {
 }
 
 fn row(first: Index, entries: &[Payload]) -> String {
-    let told = (first.0..).zip(entries);
-    let told = told.map(|(index, entry)| format!("{index} {}", payload(entry)));
-    told.collect::<Vec<_>>().join(", ")
+    let formatted = (first.0..).zip(entries);
+    let formatted = formatted.map(|(index, entry)| format!("{index} {}", payload(entry)));
+    formatted.collect::<Vec<_>>().join(", ")
 }
 
 /// Formats entries with their indexes and terms.
 pub(crate) fn list<'a>(entries: impl Iterator<Item = (Index, &'a Entry)>) -> String {
-    let told =
+    let formatted =
         entries.map(|(index, entry)| format!("{} {} (t{})", index.0, payload(&entry.payload), entry.term.0));
-    told.collect::<Vec<_>>().join(", ")
+    formatted.collect::<Vec<_>>().join(", ")
 }
