@@ -4,12 +4,12 @@
 use splitbrain_consensus::{Effect, Protocol, Ready, Refusal, RequestId, Version};
 
 use crate::Chubby;
-use crate::entry::{Entry, Image};
+use crate::entry::{Entry, Snapshot};
 use crate::message::{Message, Record};
 
 impl Chubby {
     /// Collects the replica's output. Returns whether there was any.
-    pub(crate) fn gather(&mut self) -> bool {
+    pub(crate) fn collect_replica_output(&mut self) -> bool {
         let ready = self.cell.ready();
         if ready.is_empty() {
             return false;
@@ -32,7 +32,7 @@ impl Chubby {
         self.out.sync |= sync;
         self.out.position = position;
         for effect in effects {
-            self.pass_on(effect);
+            self.handle_effect(effect);
         }
         true
     }
@@ -46,7 +46,7 @@ impl Chubby {
         }
     }
 
-    fn pass_on(&mut self, effect: Effect) {
+    fn handle_effect(&mut self, effect: Effect) {
         let effect = match effect {
             Effect::Apply {
                 version,
@@ -54,14 +54,14 @@ impl Chubby {
                 command,
             } => return self.apply(version, origin, &command),
             Effect::Restore { snapshot, version } => {
-                let Image { ledger, files } = Image::decode(&snapshot);
-                self.ledger = ledger;
+                let Snapshot { ledger, files } = Snapshot::decode(&snapshot);
+                self.session_table = ledger;
                 let snapshot = files;
                 Effect::Restore { snapshot, version }
             }
             Effect::TakeSnapshot { version } => {
                 // The session table may change before the state machine returns its snapshot.
-                self.ledger_at_snapshot = self.ledger.clone();
+                self.sessions_at_snapshot = self.session_table.clone();
                 Effect::TakeSnapshot { version }
             }
             Effect::Read { .. } | Effect::Answer { .. } | Effect::Refuse { .. } => effect,
@@ -72,7 +72,7 @@ impl Chubby {
     /// Applies the next chosen value.
     fn apply(&mut self, version: Version, origin: Option<RequestId>, bytes: &[u8]) {
         let entry = Entry::decode(bytes);
-        let is_valid = self.ledger.enter(&entry);
+        let is_valid = self.session_table.enter(&entry);
         match entry {
             Entry::Begin { epoch, .. } if is_valid => self.begin_epoch(epoch),
             Entry::Open { epoch, node, session } if is_valid => self.open_session(epoch, node, session),
@@ -86,8 +86,8 @@ impl Chubby {
                     origin,
                     command,
                 });
-                if let Some(office) = self.office.as_mut().filter(|office| office.epoch == epoch) {
-                    office.writes.applied(write);
+                if let Some(master) = self.master_state.as_mut().filter(|master| master.epoch == epoch) {
+                    master.writes.applied(write);
                 }
             }
             // A request occupies at most one slot, so it can no longer take effect.

@@ -6,11 +6,11 @@ use splitbrain_consensus::{Effect, Incarnation, NodeId, Protocol, Ready, Refusal
 use splitbrain_paxos::Paxos;
 
 use crate::Mutant;
-use crate::entry::Ledger;
-use crate::lease::Lent;
+use crate::entry::SessionTable;
+use crate::lease::GrantedLease;
 use crate::library::Library;
+use crate::master::Master;
 use crate::message::{Epoch, Message, Record};
-use crate::office::Office;
 use crate::options::Options;
 
 /// A Chubby node, as a state machine without I/O: a replica of the cell, a client library, and possibly the master.
@@ -25,14 +25,14 @@ pub struct Chubby {
     /// The Paxos replica.
     pub(crate) cell: Paxos,
     /// The replicated session table: the current one, and a copy from the last snapshot request.
-    pub(crate) ledger: Ledger,
-    pub(crate) ledger_at_snapshot: Ledger,
+    pub(crate) session_table: SessionTable,
+    pub(crate) sessions_at_snapshot: SessionTable,
     /// The master lease that this replica has granted.
-    pub(crate) lent: Lent,
+    pub(crate) granted: GrantedLease,
 
     pub(crate) library: Library,
     /// The master's state, while this node leads the cell.
-    pub(crate) office: Option<Office>,
+    pub(crate) master_state: Option<Master>,
     pub(crate) out: Ready<Message, Record>,
 }
 
@@ -61,11 +61,11 @@ impl Chubby {
             members: distinct.into_iter().collect(),
             now,
             cell: Paxos::start(cell, records, now),
-            ledger: Ledger::default(),
-            ledger_at_snapshot: Ledger::default(),
-            lent: Lent::unknown(now, options.master_lease_us),
+            session_table: SessionTable::default(),
+            sessions_at_snapshot: SessionTable::default(),
+            granted: GrantedLease::unknown(now, options.master_lease_us),
             library: Library::default(),
-            office: None,
+            master_state: None,
             out: Ready::empty(0),
             options,
         }
@@ -76,7 +76,7 @@ impl Chubby {
     }
 
     /// Whether the request is from a client of this incarnation of this node.
-    pub(crate) fn is_mine(&self, id: RequestId) -> bool {
+    pub(crate) fn is_local_request(&self, id: RequestId) -> bool {
         id.node == self.id && id.incarnation == self.incarnation
     }
 
@@ -86,26 +86,26 @@ impl Chubby {
         Some((status.leader?, Epoch(status.term)))
     }
 
-    pub(crate) fn tell(&mut self, to: NodeId, message: Message) {
+    pub(crate) fn send(&mut self, to: NodeId, message: Message) {
         self.out.messages.push((to, message));
     }
 
     pub(crate) fn refuse(&mut self, id: RequestId, refusal: Refusal) {
-        debug_assert!(self.is_mine(id), "the node of a client answers it");
+        debug_assert!(self.is_local_request(id), "only the client's node responds to it");
         self.out.effects.push(Effect::Refuse { id, refusal });
     }
 
     /// Runs all pending work and takes the resulting output.
     pub(crate) fn take_ready(&mut self) -> Ready<Message, Record> {
         loop {
-            self.see_to_office();
+            self.update_master_role();
             self.serve_clients();
-            self.govern();
-            if !self.gather() {
+            self.run_master();
+            if !self.collect_replica_output() {
                 break;
             }
         }
-        self.answer_questions();
+        self.serve_reads();
         self.answer_keep_alives();
         let position = self.out.position;
         std::mem::replace(&mut self.out, Ready::empty(position))

@@ -54,12 +54,12 @@ impl Entry {
 
 /// The replicated state other than the files: the current epoch and the open sessions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Ledger {
+pub(crate) struct SessionTable {
     epoch: Epoch,
     pub(crate) sessions: BTreeMap<NodeId, SessionId>,
 }
 
-impl Ledger {
+impl SessionTable {
     /// Applies an entry. Returns whether it is valid in the current epoch.
     pub(crate) fn enter(&mut self, entry: &Entry) -> bool {
         let is_valid = match entry {
@@ -86,12 +86,12 @@ impl Ledger {
 
 /// A snapshot: the session table and the state machine's snapshot.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Image {
-    pub(crate) ledger: Ledger,
+pub(crate) struct Snapshot {
+    pub(crate) ledger: SessionTable,
     pub(crate) files: Vec<u8>,
 }
 
-impl Image {
+impl Snapshot {
     pub(crate) fn encode(&self) -> Vec<u8> {
         postcard::to_stdvec(self).expect("plain integers and bytes always encode into a vector")
     }
@@ -113,8 +113,8 @@ mod tests {
     }
 
     #[test]
-    fn what_an_earlier_master_proposed_is_void() {
-        let mut ledger = Ledger::default();
+    fn entries_of_an_earlier_epoch_are_ignored() {
+        let mut table = SessionTable::default();
         let open = |epoch, number| Entry::Open {
             epoch: Epoch(epoch),
             node: NODE,
@@ -125,20 +125,20 @@ mod tests {
             master: NodeId(1),
         };
         let entries = [begin(4), open(4, 1), begin(7), open(4, 2), begin(4), begin(7)];
-        let valid = entries.map(|entry| ledger.enter(&entry));
+        let valid = entries.map(|entry| table.enter(&entry));
         assert_eq!(valid, [true, true, true, false, false, false]);
-        assert_eq!(ledger.sessions, BTreeMap::from([(NODE, session(1))]));
+        assert_eq!(table.sessions, BTreeMap::from([(NODE, session(1))]));
     }
 
     #[test]
-    fn a_late_end_spares_the_next_session() {
+    fn a_delayed_end_does_not_close_the_next_session() {
         let (epoch, node) = (Epoch(0), NODE);
-        let mut ledger = Ledger::default();
-        ledger.sessions.insert(node, session(2));
+        let mut table = SessionTable::default();
+        table.sessions.insert(node, session(2));
         let left_after_the_end_of = |number| {
             let session = session(number);
-            ledger.enter(&Entry::End { epoch, node, session });
-            ledger.sessions.len()
+            table.enter(&Entry::End { epoch, node, session });
+            table.sessions.len()
         };
         assert_eq!([1, 2].map(left_after_the_end_of), [1, 0]);
     }

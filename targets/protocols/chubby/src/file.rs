@@ -17,7 +17,7 @@ pub enum File {
 pub(crate) fn written(command: &Command) -> Vec<File> {
     match command {
         Command::Write { key, .. } | Command::Cas { key, .. } => vec![File::Register(*key)],
-        Command::Steps(steps) => each_once(steps.iter().filter(|step| !step.is_read())),
+        Command::Steps(steps) => distinct_files(steps.iter().filter(|step| !step.is_read())),
     }
 }
 
@@ -25,11 +25,11 @@ pub(crate) fn written(command: &Command) -> Vec<File> {
 pub(crate) fn read(query: &[u8]) -> Option<Vec<File>> {
     match Query::decode(query).ok()? {
         Query::Read { key } => Some(vec![File::Register(key)]),
-        Query::Steps(steps) => Some(each_once(steps.iter())),
+        Query::Steps(steps) => Some(distinct_files(steps.iter())),
     }
 }
 
-fn each_once<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<File> {
+fn distinct_files<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<File> {
     let mut files: Vec<File> = steps.map(|step| File::Object(step.object().clone())).collect();
     files.sort();
     files.dedup();

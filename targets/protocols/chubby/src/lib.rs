@@ -50,7 +50,7 @@
 //! |---|---|
 //! | `chubby`, `protocol`, [`message`] | Node state, input dispatch, messages |
 //! | `cell`, `entry` | The interface to Paxos; log entries and the session table |
-//! | `office`, `lease`, `tenant` | The master, its lease, and its state for each session |
+//! | `master`, `lease`, `session` | The master, its lease, and its state for each session |
 //! | `reads`, `writes`, `locks` | Reads, writes with invalidation, and the lock-delay |
 //! | `library`, `cache`, `file` | The client library, its cache, and the unit of invalidation |
 //! | `options`, `mutants` | Configuration and deliberate bugs |
@@ -63,13 +63,13 @@ mod file;
 mod lease;
 mod library;
 mod locks;
+mod master;
 pub mod message;
 mod mutants;
-mod office;
 mod options;
 mod protocol;
 mod reads;
-mod tenant;
+mod session;
 mod writes;
 
 pub use chubby::Chubby;

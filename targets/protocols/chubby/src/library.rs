@@ -20,11 +20,11 @@ pub(crate) struct Library {
     cache: Cache,
     /// The number of KeepAlives sent by this incarnation.
     keep_alives: u64,
-    asked: Option<Asked>,
+    pending: Option<PendingKeepAlive>,
     /// Calls waiting for a master that knows the session, with their arrival times.
-    waiting: VecDeque<(Time, RequestId, Wish)>,
+    waiting: VecDeque<(Time, RequestId, ClientCall)>,
     /// Reads sent to a master. They are retried after a failover, unlike writes, which may have taken effect.
-    reads: BTreeMap<RequestId, (Time, Epoch, Wish)>,
+    reads: BTreeMap<RequestId, (Time, Epoch, ClientCall)>,
 }
 
 /// The library's view of its session.
@@ -35,12 +35,12 @@ struct Session {
     epoch: Epoch,
     heard: EventNumber,
     /// The local lease timeout, a conservative estimate of the master's.
-    relied_on_until: Time,
+    lease_expiry: Time,
 }
 
 /// An outstanding KeepAlive.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct PendingKeepAlive {
     epoch: Epoch,
     number: u64,
     at: Time,
@@ -48,28 +48,28 @@ struct Asked {
 
 /// A client's call, before it is sent to the master.
 #[derive(Clone, Debug)]
-pub(crate) enum Wish {
+pub(crate) enum ClientCall {
     Write(Vec<u8>),
-    Read { query: Vec<u8>, is_kept: bool },
+    Read { query: Vec<u8>, is_cacheable: bool },
 }
 
 impl Library {
     /// Ends the session and flushes the cache.
     pub(crate) fn end_session(&mut self) {
         self.session = None;
-        self.asked = None;
+        self.pending = None;
         self.cache.clear();
     }
 
     /// The session, if the master of `epoch` has extended it and its lease has not expired.
     fn safe_session(&self, epoch: Epoch, now: Time) -> Option<SessionId> {
         let session = self.session.as_ref()?;
-        (session.epoch == epoch && now < session.relied_on_until).then_some(session.id)
+        (session.epoch == epoch && now < session.lease_expiry).then_some(session.id)
     }
 
     /// Removes and returns the calls that have timed out.
-    fn overdue(&mut self, now: Time, patience_us: u64) -> Vec<RequestId> {
-        let is_late = |since: Time| now.micros_since(since) >= patience_us;
+    fn overdue(&mut self, now: Time, timeout_us: u64) -> Vec<RequestId> {
+        let is_late = |since: Time| now.micros_since(since) >= timeout_us;
         let reads = self.reads.extract_if(.., |_, (since, ..)| is_late(*since));
         let mut late: Vec<_> = reads.map(|(id, _)| id).collect();
         self.waiting.retain(|(since, id, _)| {
@@ -82,20 +82,20 @@ impl Library {
     }
 
     /// Requeues the reads that were sent to an earlier master.
-    fn recall_reads(&mut self, epoch: Option<Epoch>) {
+    fn requeue_reads(&mut self, epoch: Option<Epoch>) {
         let lost = self
             .reads
-            .extract_if(.., |_, (_, asked, _)| Some(*asked) != epoch);
-        let lost = lost.map(|(id, (since, _, wish))| (since, id, wish));
+            .extract_if(.., |_, (_, sent_in, _)| Some(*sent_in) != epoch);
+        let lost = lost.map(|(id, (since, _, client_call))| (since, id, client_call));
         self.waiting.extend(lost);
     }
 }
 
 impl Chubby {
     /// Queues a local client's call for the master.
-    pub(crate) fn wish(&mut self, id: RequestId, wish: Wish) {
+    pub(crate) fn queue_call(&mut self, id: RequestId, client_call: ClientCall) {
         if self.library.waiting.len() < WAITING_MAX {
-            self.library.waiting.push_back((self.now, id, wish));
+            self.library.waiting.push_back((self.now, id, client_call));
         } else {
             self.refuse(id, Refusal::Unavailable);
         }
@@ -104,7 +104,7 @@ impl Chubby {
     /// Serves a local client's read from the cache, or queues it on a miss.
     pub(crate) fn read_cached(&mut self, id: RequestId, query: Vec<u8>) {
         let (library, now) = (&self.library, self.now);
-        let lasts = |session: &Session| now < session.relied_on_until;
+        let lasts = |session: &Session| now < session.lease_expiry;
         let may_use_cache =
             library.session.as_ref().is_some_and(lasts) || self.is(Mutant::CacheOutlivesSession);
         if let Some(answer) = library.cache.get(&query).filter(|_| may_use_cache) {
@@ -116,7 +116,13 @@ impl Chubby {
             };
             self.out.effects.push(answer);
         } else {
-            self.wish(id, Wish::Read { query, is_kept: true });
+            self.queue_call(
+                id,
+                ClientCall::Read {
+                    query,
+                    is_cacheable: true,
+                },
+            );
         }
     }
 
@@ -126,43 +132,44 @@ impl Chubby {
         for id in self.library.overdue(now, grace_us) {
             self.refuse(id, Refusal::Unavailable);
         }
-        self.notice_jeopardy();
+        self.check_jeopardy();
         let master = self.master();
-        self.library.recall_reads(master.map(|(_, epoch)| epoch));
-        if let Some(office) = &mut self.office {
-            for (_, id, wish) in self.library.waiting.drain(..) {
-                office.take_in(id, wish.call(None));
+        self.library.requeue_reads(master.map(|(_, epoch)| epoch));
+        if let Some(master_state) = &mut self.master_state {
+            for (_, id, client_call) in self.library.waiting.drain(..) {
+                master_state.enqueue(id, client_call.call(None));
             }
         } else if let Some((master, epoch)) = master {
             self.keep_session_alive(master, epoch);
-            self.pass_calls_on(master, epoch);
+            self.forward_calls(master, epoch);
         }
     }
 
     /// Flushes the cache when the lease expires, and ends the session when the grace period does.
-    fn notice_jeopardy(&mut self) {
+    fn check_jeopardy(&mut self) {
         let Some(session) = self.library.session else {
             return;
         };
-        if self.now >= session.relied_on_until && !self.is(Mutant::CacheOutlivesSession) {
+        if self.now >= session.lease_expiry && !self.is(Mutant::CacheOutlivesSession) {
             self.library.cache.clear();
         }
-        if self.now >= session.relied_on_until.plus_micros(self.options.grace_period_us) {
+        if self.now >= session.lease_expiry.plus_micros(self.options.grace_period_us) {
             self.library.session = None;
         }
     }
 
     /// Keeps one KeepAlive outstanding at the master, which delays its response.
     fn keep_session_alive(&mut self, master: NodeId, epoch: Epoch) {
-        let (now, patience_us) = (self.now, self.options.keep_alive_patience_us());
+        let (now, timeout_us) = (self.now, self.options.keep_alive_timeout_us());
         let library = &mut self.library;
-        let is_waiting = |asked: Asked| asked.epoch == epoch && now.micros_since(asked.at) < patience_us;
-        if library.asked.is_some_and(is_waiting) {
+        let is_waiting =
+            |pending: PendingKeepAlive| pending.epoch == epoch && now.micros_since(pending.at) < timeout_us;
+        if library.pending.is_some_and(is_waiting) {
             return;
         }
         library.keep_alives += 1;
         let number = library.keep_alives;
-        library.asked = Some(Asked {
+        library.pending = Some(PendingKeepAlive {
             epoch,
             number,
             at: now,
@@ -176,19 +183,19 @@ impl Chubby {
             session: library.session.map(|session| session.id),
             heard: heard.map_or(EventNumber(0), |session| session.heard),
         };
-        self.tell(master, keep_alive);
+        self.send(master, keep_alive);
     }
 
-    fn pass_calls_on(&mut self, master: NodeId, epoch: Epoch) {
+    fn forward_calls(&mut self, master: NodeId, epoch: Epoch) {
         let Some(session) = self.library.safe_session(epoch, self.now) else {
             return;
         };
-        for (since, id, wish) in std::mem::take(&mut self.library.waiting) {
-            let call = wish.clone().call(Some(session));
-            if let Wish::Read { .. } = wish {
-                self.library.reads.insert(id, (since, epoch, wish));
+        for (since, id, client_call) in std::mem::take(&mut self.library.waiting) {
+            let call = client_call.clone().call(Some(session));
+            if let ClientCall::Read { .. } = client_call {
+                self.library.reads.insert(id, (since, epoch, client_call));
             }
-            self.tell(master, Message::Call { epoch, id, call });
+            self.send(master, Message::Call { epoch, id, call });
         }
     }
 
@@ -204,11 +211,11 @@ impl Chubby {
     ) {
         let lease_us = self
             .options
-            .relied_on(self.options.session_lease_us.saturating_add(held_us));
-        let heeds_fail_over = !self.is(Mutant::FailOverIgnored);
+            .local_lease_us(self.options.session_lease_us.saturating_add(held_us));
+        let flushes_on_fail_over = !self.is(Mutant::FailOverIgnored);
         let library = &mut self.library;
-        let is_asked = |asked: &mut Asked| (asked.epoch, asked.number) == (epoch, number);
-        let Some(asked) = library.asked.take_if(is_asked) else {
+        let is_pending = |pending: &mut PendingKeepAlive| (pending.epoch, pending.number) == (epoch, number);
+        let Some(pending) = library.pending.take_if(is_pending) else {
             return;
         };
         if library.session.is_some_and(|session| session.id != id) {
@@ -216,23 +223,23 @@ impl Chubby {
         }
         for event in events {
             match event {
-                Event::FailOver if heeds_fail_over => library.cache.clear(),
+                Event::FailOver if flushes_on_fail_over => library.cache.clear(),
                 Event::FailOver => {}
-                Event::Invalid(file) => library.cache.drop_file(&file),
+                Event::Invalid(file) => library.cache.invalidate(&file),
             }
         }
         library.session = Some(Session {
             id,
             epoch,
             heard,
-            relied_on_until: asked.at.plus_micros(lease_us),
+            lease_expiry: pending.at.plus_micros(lease_us),
         });
     }
 
     /// Handles session expiry. The next KeepAlive requests a new session.
     pub(crate) fn on_ended(&mut self, epoch: Epoch, number: u64) {
-        let asked = self.library.asked.as_ref();
-        if asked.is_some_and(|asked| (asked.epoch, asked.number) == (epoch, number)) {
+        let pending = self.library.pending.as_ref();
+        if pending.is_some_and(|pending| (pending.epoch, pending.number) == (epoch, number)) {
             self.library.end_session();
         }
     }
@@ -246,7 +253,7 @@ impl Chubby {
         result: Vec<u8>,
         grant: Option<Grant>,
     ) {
-        let Some((_, _, Wish::Read { query, .. })) = self.library.reads.remove(&id) else {
+        let Some((_, _, ClientCall::Read { query, .. })) = self.library.reads.remove(&id) else {
             return;
         };
         if let (Some(grant), Some(session)) = (grant, self.library.session)
@@ -269,29 +276,29 @@ impl Chubby {
         let library = &self.library;
         let grace_us = self.options.grace_period_us;
         let session = library.session.map(|session| {
-            let is_safe = self.now < session.relied_on_until;
+            let is_safe = self.now < session.lease_expiry;
             let grace_us = if is_safe { 0 } else { grace_us };
-            session.relied_on_until.plus_micros(grace_us)
+            session.lease_expiry.plus_micros(grace_us)
         });
-        let is_client = self.office.is_none() && self.master().is_some();
-        let patience_us = self.options.keep_alive_patience_us();
-        let asked = library.asked.filter(|_| is_client);
-        let asks_again = asked.map(|asked| asked.at.plus_micros(patience_us));
+        let is_client = self.master_state.is_none() && self.master().is_some();
+        let timeout_us = self.options.keep_alive_timeout_us();
+        let pending = library.pending.filter(|_| is_client);
+        let retries_at = pending.map(|pending| pending.at.plus_micros(timeout_us));
         let waiting = library.waiting.iter().map(|(since, ..)| *since);
         let calls = waiting.chain(library.reads.values().map(|(since, ..)| *since));
-        let gives_up = calls.min().map(|since| since.plus_micros(grace_us));
-        session.into_iter().chain(asks_again).chain(gives_up).min()
+        let times_out_at = calls.min().map(|since| since.plus_micros(grace_us));
+        session.into_iter().chain(retries_at).chain(times_out_at).min()
     }
 }
 
-impl Wish {
+impl ClientCall {
     /// Converts this to a call in `session`.
     fn call(self, session: Option<SessionId>) -> Call {
         match self {
             Self::Write(command) => Call::Write(command),
-            Self::Read { query, is_kept } => Call::Read {
+            Self::Read { query, is_cacheable } => Call::Read {
                 query,
-                keeps: session.filter(|_| is_kept),
+                keeps: session.filter(|_| is_cacheable),
             },
         }
     }

@@ -47,13 +47,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lock_of_a_failed_holder_is_given_to_nobody_until_the_delay_is_past() {
+    fn a_failed_holders_lock_is_unavailable_during_the_delay() {
         let lock = Object {
             kind: Kind::Lock,
             key: String::new(),
         };
         let mut failed = FailedHolders::default();
-        let mut is_given = |token, now_us| {
+        let mut is_granted = |token, now_us| {
             let mut steps = [Step::Acquire {
                 lock: lock.clone(),
                 lease_ms: 1,
@@ -61,7 +61,7 @@ mod tests {
             }];
             !failed.delay(&mut steps, Time(now_us), 100)
         };
-        assert_eq!([10, 109, 110].map(|at| is_given(3, at)), [false, false, true]);
-        assert!(!is_given(5, 110), "another holder, another delay");
+        assert_eq!([10, 109, 110].map(|at| is_granted(3, at)), [false, false, true]);
+        assert!(!is_granted(5, 110), "another holder, another delay");
     }
 }

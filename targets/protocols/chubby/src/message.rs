@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Incarnation, RequestId};
-use splitbrain_paxos::message::Message as OfPaxos;
+use splitbrain_paxos::message::Message as PaxosMessage;
 
 use crate::File;
 
@@ -30,7 +30,7 @@ pub struct EventNumber(pub u64);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
     /// A Paxos message.
-    Cell(OfPaxos),
+    Cell(PaxosMessage),
     /// The master asks a replica for a master lease.
     AskLease {
         /// The master's epoch.

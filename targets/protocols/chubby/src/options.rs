@@ -46,7 +46,7 @@ impl Default for Options {
 impl Options {
     /// The duration of a lease as its holder measures it. It expires at the holder first, even if the holder's clock
     /// runs slow and the grantor's fast.
-    pub(crate) fn relied_on(&self, lease_us: u64) -> u64 {
+    pub(crate) fn local_lease_us(&self, lease_us: u64) -> u64 {
         match self.mutant {
             Some(Mutant::LeaseIgnoresDrift) => lease_us,
             _ => self.shortened(lease_us),
@@ -64,7 +64,7 @@ impl Options {
     }
 
     /// How long a library waits for a KeepAlive response before it retries.
-    pub(crate) fn keep_alive_patience_us(&self) -> u64 {
+    pub(crate) fn keep_alive_timeout_us(&self) -> u64 {
         2 * self.keep_alive_us()
     }
 
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lease_is_over_first_where_it_is_relied_on() {
+    fn a_lease_expires_first_at_its_holder() {
         for drift_ppm in [0, 100_000, 300_000] {
             let options = Options {
                 clock_drift_bound_ppm: drift_ppm,
@@ -103,11 +103,11 @@ mod tests {
             };
             let lease_us = 400_000;
             // The real durations, if the holder's clock runs slow and the grantor's fast.
-            let relied_on = options.relied_on(lease_us) * MILLION / (MILLION - drift_ppm);
+            let at_holder = options.local_lease_us(lease_us) * MILLION / (MILLION - drift_ppm);
             let lasts = lease_us * MILLION / (MILLION + drift_ppm);
             assert!(
-                relied_on <= lasts && relied_on + 10 > lasts,
-                "{relied_on} of {lasts}"
+                at_holder <= lasts && at_holder + 10 > lasts,
+                "{at_holder} of {lasts}"
             );
         }
     }

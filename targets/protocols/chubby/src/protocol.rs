@@ -4,13 +4,13 @@ use splitbrain_consensus::{
     EntryView, Inspect, Members, NodeId, Promise, Protocol, Ready, RequestId, Setup, Status, Time, Version,
     Words,
 };
-use splitbrain_paxos::{Paxos, ReadMode as OfPaxos};
+use splitbrain_paxos::{Paxos, ReadMode as PaxosReadMode};
 
 use crate::Chubby;
-use crate::entry::Image;
-use crate::library::Wish;
+use crate::entry::Snapshot;
+use crate::library::ClientCall;
+use crate::master::KeepAlive;
 use crate::message::{Message, Record};
-use crate::office::KeepAlive;
 use crate::options::Options;
 use crate::reads::ReadMode;
 
@@ -31,13 +31,13 @@ impl Protocol for Chubby {
 
     fn deadline(&self) -> Time {
         let cell = self.cell.deadline();
-        let others = [self.office_deadline(), self.library_deadline()];
+        let others = [self.master_deadline(), self.library_deadline()];
         others.into_iter().flatten().fold(cell, Time::min)
     }
 
     fn receive(&mut self, from: NodeId, message: Message) {
         match message {
-            Message::Cell(message) => self.hear_replica(from, message),
+            Message::Cell(message) => self.on_paxos_message(from, message),
             Message::AskLease { epoch, asked_us } => self.on_ask_lease(from, epoch, asked_us),
             Message::LendLease { epoch, asked_us } => self.on_lend_lease(from, epoch, asked_us),
             Message::KeepAlive {
@@ -76,25 +76,25 @@ impl Protocol for Chubby {
     }
 
     fn propose(&mut self, id: RequestId, command: Vec<u8>) {
-        self.wish(id, Wish::Write(command));
+        self.queue_call(id, ClientCall::Write(command));
     }
 
     fn read(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {
         match mode {
             ReadMode::Cached => self.read_cached(id, query),
-            ReadMode::Master => self.wish(
+            ReadMode::Master => self.queue_call(
                 id,
-                Wish::Read {
+                ClientCall::Read {
                     query,
-                    is_kept: false,
+                    is_cacheable: false,
                 },
             ),
-            ReadMode::Log => self.cell.read(id, OfPaxos::Log, query),
+            ReadMode::Log => self.cell.read(id, PaxosReadMode::Log, query),
         }
     }
 
     fn read_result(&mut self, id: RequestId, result: Vec<u8>) {
-        self.pass_answer_on(id, result);
+        self.forward_read_result(id, result);
     }
 
     fn persisted(&mut self, position: u64) {
@@ -102,11 +102,11 @@ impl Protocol for Chubby {
     }
 
     fn snapshot_taken(&mut self, version: Version, snapshot: Vec<u8>) {
-        let image = Image {
-            ledger: self.ledger_at_snapshot.clone(),
+        let combined = Snapshot {
+            ledger: self.sessions_at_snapshot.clone(),
             files: snapshot,
         };
-        self.cell.snapshot_taken(version, image.encode());
+        self.cell.snapshot_taken(version, combined.encode());
     }
 
     fn change_members(&mut self, members: Vec<NodeId>) -> bool {

@@ -6,8 +6,8 @@ use splitbrain_consensus::{NodeId, Protocol, RequestId};
 use splitbrain_service::Command;
 
 use crate::entry::Entry;
+use crate::master::Master;
 use crate::message::{EventNumber, SessionId};
-use crate::office::Office;
 use crate::{Chubby, File, Mutant, file};
 
 /// The writes of one epoch.
@@ -60,23 +60,23 @@ impl Writes {
     }
 }
 
-impl Office {
+impl Master {
     /// Invalidates these files in all sessions. Returns the acknowledgments that the write must wait for.
     fn invalidate(&mut self, files: &[File]) -> Vec<(NodeId, SessionId, EventNumber)> {
         let mut caches = Vec::new();
-        for (node, tenant) in &mut self.tenants {
-            let events = files.iter().filter_map(|file| tenant.invalidate(file));
+        for (node, state) in &mut self.sessions {
+            let events = files.iter().filter_map(|file| state.invalidate(file));
             if let Some(last) = events.max() {
-                caches.push((*node, tenant.session, last));
+                caches.push((*node, state.session, last));
             }
         }
         caches
     }
 
     /// Whether the session has acknowledged the event or ended.
-    fn is_settled(&self, (node, session, event): &(NodeId, SessionId, EventNumber)) -> bool {
-        let tenant = self.tenants.get(node).filter(|tenant| tenant.session == *session);
-        tenant.is_none_or(|tenant| tenant.has_heard(*event))
+    fn is_invalidated(&self, (node, session, event): &(NodeId, SessionId, EventNumber)) -> bool {
+        let state = self.sessions.get(node).filter(|state| state.session == *session);
+        state.is_none_or(|state| state.has_acknowledged(*event))
     }
 }
 
@@ -87,34 +87,38 @@ impl Chubby {
             true => 0,
             false => self.options.lock_delay_us,
         };
-        let Some(office) = &mut self.office else { return };
+        let Some(master) = &mut self.master_state else {
+            return;
+        };
         let mut files = Vec::new();
         // A malformed command modifies no files. The state machine rejects it.
         if let Ok(mut decoded) = Command::decode(&command) {
             if let Command::Steps(steps) = &mut decoded
-                && office.failed_holders.delay(steps, self.now, delay_us)
+                && master.failed_holders.delay(steps, self.now, delay_us)
             {
                 command = decoded.encode();
             }
             files = file::written(&decoded);
         }
-        let mut caches = office.invalidate(&files);
+        let mut caches = master.invalidate(&files);
         if self.options.mutant == Some(Mutant::WriteBeforeInvalidation) {
             caches.clear();
         }
-        office.writes.start(Waiting { id, command, caches }, files);
+        master.writes.start(Waiting { id, command, caches }, files);
     }
 
     /// Proposes the writes whose invalidations are complete.
-    pub(crate) fn propose_settled(&mut self) {
-        let Some(office) = &mut self.office else { return };
-        let waiting = std::mem::take(&mut office.writes.waiting);
-        let (settled, waiting): (BTreeMap<_, _>, _) = waiting
+    pub(crate) fn propose_ready_writes(&mut self) {
+        let Some(master) = &mut self.master_state else {
+            return;
+        };
+        let waiting = std::mem::take(&mut master.writes.waiting);
+        let (ready, waiting): (BTreeMap<_, _>, _) = waiting
             .into_iter()
-            .partition(|(_, write)| write.caches.iter().all(|cache| office.is_settled(cache)));
-        office.writes.waiting = waiting;
-        let epoch = office.epoch;
-        for (write, Waiting { id, command, .. }) in settled {
+            .partition(|(_, write)| write.caches.iter().all(|cache| master.is_invalidated(cache)));
+        master.writes.waiting = waiting;
+        let epoch = master.epoch;
+        for (write, Waiting { id, command, .. }) in ready {
             let entry = Entry::Command {
                 epoch,
                 write,

@@ -45,7 +45,7 @@ impl Act for ChubbyAct {
                 Some(format!("Kept [{}]", events.join(", ")))
             }
             Message::Ended { .. } => Some("Ended".into()),
-            Message::Call { call, .. } => Some(format!("Call {}", told(call))),
+            Message::Call { call, .. } => Some(format!("Call {}", format_call(call))),
             Message::Answer { result, grant, .. } => {
                 let keep = if grant.is_some() { ", to keep" } else { "" };
                 Some(format!("Answer {}{keep}", Self::result(result)))
@@ -92,9 +92,9 @@ impl Act for ChubbyAct {
             } => value.to_string(),
             Answer::Written { .. } => "ok".into(),
             Answer::Refused(Refused::Held(token)) => format!("held by {token}"),
-            Answer::Steps(brought) => match brought[..] {
+            Answer::Steps(contents) => match contents[..] {
                 [Content::Number(token)] => format!("token {token}"),
-                _ => format!("{brought:?}"),
+                _ => format!("{contents:?}"),
             },
             other => format!("{other:?}"),
         }
@@ -130,7 +130,7 @@ fn event(event: &Event) -> String {
     }
 }
 
-fn told(call: &Call) -> String {
+fn format_call(call: &Call) -> String {
     match call {
         Call::Write(command) => ChubbyAct::applied(command),
         Call::Read { query, .. } => match Query::decode(query).expect("a query of a test") {
@@ -143,11 +143,11 @@ fn told(call: &Call) -> String {
 /// Advances all clocks so that no node has a recent leader, expires this node's election timeout, and delivers all
 /// messages.
 pub(crate) fn elect(cell: &mut Cell, id: NodeId) {
-    let patience_ms = cell.options().cell.patience_us / 1_000;
+    let timeout_ms = cell.options().cell.patience_us / 1_000;
     for other in cell.ids() {
-        cell.pass_ms(patience_ms, other);
+        cell.pass_ms(timeout_ms, other);
     }
-    cell.advance_ms(2 * patience_ms, &[id]);
+    cell.advance_ms(2 * timeout_ms, &[id]);
     cell.deliver(&Which::default());
 }
 

@@ -8,7 +8,7 @@ use crate::act::{Cell, acquire, elect};
 const MASTER: NodeId = NodeId(1);
 
 /// The response to a second client that immediately reports the holder as failed.
-fn answer_to_the_next(mutant: Option<Mutant>) -> String {
+fn response_to_second_client(mutant: Option<Mutant>) -> String {
     let options = Options {
         mutant,
         ..Options::default()
@@ -34,6 +34,6 @@ fn answer_to_the_next(mutant: Option<Mutant>) -> String {
 
 #[test]
 fn without_the_delay_a_lock_goes_from_a_failed_holder_to_the_next_at_once() {
-    assert_eq!(answer_to_the_next(None), "held by the first");
-    assert!(answer_to_the_next(Some(Mutant::NoLockDelay)).starts_with("token "));
+    assert_eq!(response_to_second_client(None), "held by the first");
+    assert!(response_to_second_client(Some(Mutant::NoLockDelay)).starts_with("token "));
 }

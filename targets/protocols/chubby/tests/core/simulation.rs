@@ -16,12 +16,12 @@ const DRIFT_PPM: u64 = 300_000;
 
 /// Clients that write and read a few registers. Slots order all writes, so a read is stale if it returns an earlier
 /// version than any client had observed before the read was invoked.
-struct Watchful {
+struct StaleReadDetector {
     modes: &'static [ReadMode],
     threads: Vec<Thread>,
     /// The highest version that any client has observed, by key.
     seen: BTreeMap<u64, u64>,
-    old: u64,
+    stale_reads: u64,
 }
 
 #[derive(Clone, Default)]
@@ -32,18 +32,18 @@ struct Thread {
     seen_before: u64,
 }
 
-impl Watchful {
+impl StaleReadDetector {
     fn new(modes: &'static [ReadMode]) -> Self {
         Self {
             modes,
             threads: vec![Thread::default(); 10],
             seen: BTreeMap::new(),
-            old: 0,
+            stale_reads: 0,
         }
     }
 }
 
-impl Clients<ReadMode> for Watchful {
+impl Clients<ReadMode> for StaleReadDetector {
     fn threads(&self) -> usize {
         self.threads.len()
     }
@@ -74,7 +74,7 @@ impl Clients<ReadMode> for Watchful {
             other => panic!("nobody asked for {other:?}"),
         };
         let thread = &self.threads[at];
-        self.old += u64::from(version < thread.seen_before);
+        self.stale_reads += u64::from(version < thread.seen_before);
         let seen = self.seen.entry(thread.key).or_default();
         *seen = version.max(*seen);
     }
@@ -97,9 +97,9 @@ fn run(seed: u64, config: &SimConfig, mutant: Option<Mutant>, modes: &'static [R
     }
     options.cell.snapshot_threshold_slots = 100;
     options.cell.snapshot_trailing_slots = 10;
-    let mut clients = Watchful::new(modes);
+    let mut clients = StaleReadDetector::new(modes);
     let outcome = simulate::<Chubby, _, _>(seed, config, options, &Registers::new(), &mut clients);
-    (outcome, clients.old)
+    (outcome, clients.stale_reads)
 }
 
 fn config(nemesis: &[Nemesis]) -> SimConfig {
@@ -113,16 +113,16 @@ fn config(nemesis: &[Nemesis]) -> SimConfig {
 }
 
 #[test]
-fn clean_chubby_keeps_its_invariants_recovers_and_shows_nothing_old() {
+fn invariants_hold_and_no_read_is_stale() {
     let mut answers = 0;
     for seed in 0..cases(10) {
         let config = SimConfig {
             clock_drift_ppm: DRIFT_PPM,
             ..SimConfig::default()
         };
-        let (outcome, old) = run(seed, &config, None, ALL);
+        let (outcome, stale_reads) = run(seed, &config, None, ALL);
         assert_eq!(
-            (outcome.failure, old),
+            (outcome.failure, stale_reads),
             (None, 0),
             "seed {seed} at {} us: {:#?}",
             outcome.at_us,
@@ -130,10 +130,7 @@ fn clean_chubby_keeps_its_invariants_recovers_and_shows_nothing_old() {
         );
         answers += outcome.stats.answers;
     }
-    assert!(
-        answers > 325 * cases(10),
-        "the seeds tested little: {answers} answers"
-    );
+    assert!(answers > 325 * cases(10), "only {answers} responses");
 }
 
 #[test]

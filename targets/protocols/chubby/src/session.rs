@@ -14,16 +14,16 @@ const CACHED_FILES_MAX: usize = 65_536;
 
 /// A session.
 #[derive(Debug)]
-pub(crate) struct Tenant {
+pub(crate) struct MasterSession {
     pub(crate) session: SessionId,
     /// When the session lease expires, after which the library no longer uses its cache.
     pub(crate) lease_ends: Time,
     /// When the lease was last extended: `None` if this master has not done so yet.
     extended: Option<Time>,
     /// The number and arrival time of the KeepAlive that awaits a response.
-    pub(crate) held: Option<(u64, Time)>,
+    pub(crate) pending_keep_alive: Option<(u64, Time)>,
     last_event: EventNumber,
-    heard: EventNumber,
+    acknowledged: EventNumber,
     /// The files that the library may have in its cache.
     cached: BTreeSet<File>,
     /// The unacknowledged invalidations, with their event numbers.
@@ -32,16 +32,16 @@ pub(crate) struct Tenant {
     begins_with_fail_over: bool,
 }
 
-impl Tenant {
+impl MasterSession {
     /// A newly opened session.
-    pub(crate) fn new(session: SessionId, lease_ends: Time, held: Option<(u64, Time)>) -> Self {
+    pub(crate) fn new(session: SessionId, lease_ends: Time, pending_keep_alive: Option<(u64, Time)>) -> Self {
         Self {
             session,
             lease_ends,
             extended: None,
-            held,
+            pending_keep_alive,
             last_event: EventNumber(0),
-            heard: EventNumber(0),
+            acknowledged: EventNumber(0),
             cached: BTreeSet::new(),
             invalid: BTreeMap::new(),
             begins_with_fail_over: false,
@@ -58,26 +58,26 @@ impl Tenant {
     }
 
     /// Whether the session has yet to acknowledge the failover.
-    pub(crate) fn is_unaware(&self) -> bool {
-        self.begins_with_fail_over && self.heard < EventNumber(1)
+    pub(crate) fn has_pending_fail_over(&self) -> bool {
+        self.begins_with_fail_over && self.acknowledged < EventNumber(1)
     }
 
-    pub(crate) fn has_heard(&self, event: EventNumber) -> bool {
-        self.heard >= event
+    pub(crate) fn has_acknowledged(&self, event: EventNumber) -> bool {
+        self.acknowledged >= event
     }
 
-    /// Records a KeepAlive that acknowledges all events up to `heard`.
-    pub(crate) fn keep_alive(&mut self, number: u64, heard: EventNumber, since: Time) {
-        self.heard = self.heard.max(heard);
-        self.invalid.retain(|_, event| *event > heard);
-        self.held = Some((number, since));
+    /// Records a KeepAlive that acknowledges all events up to `acknowledged`.
+    pub(crate) fn keep_alive(&mut self, number: u64, acknowledged: EventNumber, since: Time) {
+        self.acknowledged = self.acknowledged.max(acknowledged);
+        self.invalid.retain(|_, event| *event > acknowledged);
+        self.pending_keep_alive = Some((number, since));
     }
 
     /// When to respond to the pending KeepAlive: immediately if there are unacknowledged events or the session is new.
-    pub(crate) fn answers_at(&self, hold_us: u64) -> Option<Time> {
-        let (_, since) = self.held?;
-        let has_news = self.heard < self.last_event;
-        let extended = self.extended.filter(|_| !has_news);
+    pub(crate) fn responds_at(&self, hold_us: u64) -> Option<Time> {
+        let (_, since) = self.pending_keep_alive?;
+        let has_events = self.acknowledged < self.last_event;
+        let extended = self.extended.filter(|_| !has_events);
         Some(extended.map_or(since, |extended| extended.plus_micros(hold_us)))
     }
 
@@ -88,10 +88,10 @@ impl Tenant {
         now: Time,
         lease_us: u64,
     ) -> Option<(u64, Time, EventNumber, Vec<Event>)> {
-        let (number, since) = self.held.take()?;
+        let (number, since) = self.pending_keep_alive.take()?;
         self.lease_ends = now.plus_micros(lease_us);
         self.extended = Some(now);
-        let fail_over = self.is_unaware().then_some(Event::FailOver);
+        let fail_over = self.has_pending_fail_over().then_some(Event::FailOver);
         let invalid = self.invalid.keys().cloned().map(Event::Invalid);
         let events = fail_over.into_iter().chain(invalid).collect();
         Some((number, since, self.last_event, events))
@@ -128,33 +128,33 @@ mod tests {
         number: 1,
     };
 
-    fn tenant() -> Tenant {
-        let mut tenant = Tenant::new(SESSION, Time(100), Some((1, Time(0))));
-        tenant.extend(Time(0), 100);
-        tenant.grant(SESSION, vec![FILE]).expect("its own session");
-        tenant
+    fn session() -> MasterSession {
+        let mut session = MasterSession::new(SESSION, Time(100), Some((1, Time(0))));
+        session.extend(Time(0), 100);
+        session.grant(SESSION, vec![FILE]).expect("its own session");
+        session
     }
 
     #[test]
-    fn every_write_waits_for_a_cache_that_was_told_but_has_not_confirmed() {
-        let mut tenant = tenant();
-        assert_eq!(tenant.invalidate(&FILE), Some(EventNumber(1)));
-        assert_eq!(tenant.invalidate(&FILE), Some(EventNumber(1)), "told once");
-        tenant.keep_alive(2, EventNumber(1), Time(9));
-        assert_eq!(tenant.invalidate(&FILE), None);
+    fn every_write_waits_for_an_unacknowledged_invalidation() {
+        let mut session = session();
+        assert_eq!(session.invalidate(&FILE), Some(EventNumber(1)));
+        assert_eq!(session.invalidate(&FILE), Some(EventNumber(1)), "one event");
+        session.keep_alive(2, EventNumber(1), Time(9));
+        assert_eq!(session.invalidate(&FILE), None);
     }
 
     #[test]
-    fn events_are_told_again_until_they_are_confirmed() {
-        let mut tenant = tenant();
-        tenant.invalidate(&FILE);
+    fn events_are_resent_until_acknowledged() {
+        let mut session = session();
+        session.invalidate(&FILE);
         for number in 2..4 {
-            tenant.keep_alive(number, EventNumber(0), Time(9));
-            assert_eq!(tenant.answers_at(50), Some(Time(9)), "at once");
-            let (_, _, up_to, events) = tenant.extend(Time(9), 100).expect("it was asked");
+            session.keep_alive(number, EventNumber(0), Time(9));
+            assert_eq!(session.responds_at(50), Some(Time(9)), "at once");
+            let (_, _, up_to, events) = session.extend(Time(9), 100).expect("a pending KeepAlive");
             assert_eq!((up_to, events), (EventNumber(1), vec![Event::Invalid(FILE)]));
         }
-        tenant.keep_alive(4, EventNumber(1), Time(10));
-        assert_eq!(tenant.answers_at(50), Some(Time(59)), "nothing to tell");
+        session.keep_alive(4, EventNumber(1), Time(10));
+        assert_eq!(session.responds_at(50), Some(Time(59)), "no events");
     }
 }

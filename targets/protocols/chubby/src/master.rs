@@ -10,8 +10,8 @@ use crate::entry::Entry;
 use crate::lease::MasterLease;
 use crate::locks::FailedHolders;
 use crate::message::{Call, Epoch, EventNumber, Grant, Message, SessionId};
-use crate::reads::Question;
-use crate::tenant::Tenant;
+use crate::reads::PendingRead;
+use crate::session::MasterSession;
 use crate::writes::Writes;
 use crate::{Chubby, Mutant};
 
@@ -20,16 +20,16 @@ const INBOX_MAX: usize = 4_096;
 
 /// The master's volatile state, which lasts for one epoch.
 #[derive(Debug)]
-pub(crate) struct Office {
+pub(crate) struct Master {
     pub(crate) epoch: Epoch,
     /// Whether the epoch's `Begin` entry, and so every earlier entry, has been applied here.
     has_begun: bool,
     begin_proposed: Time,
     pub(crate) lease: MasterLease,
-    pub(crate) tenants: BTreeMap<NodeId, Tenant>,
+    pub(crate) sessions: BTreeMap<NodeId, MasterSession>,
     /// The nodes that requested a session, with the number and arrival time of their last KeepAlive. `opening` has the
     /// sessions proposed for them, with the times of the proposals.
-    asking: BTreeMap<NodeId, (u64, Time)>,
+    session_requests: BTreeMap<NodeId, (u64, Time)>,
     opening: BTreeMap<NodeId, (SessionId, Time)>,
     sessions_opened: u64,
     /// The latest KeepAlive from each node. Older ones are ignored, since they describe an outdated cache.
@@ -39,9 +39,9 @@ pub(crate) struct Office {
     /// Calls queued until every session has acknowledged the failover.
     inbox: VecDeque<(RequestId, Call)>,
     taken: TakenRequests,
-    pub(crate) questions: Vec<Question>,
+    pub(crate) pending_reads: Vec<PendingRead>,
     /// Other nodes' reads that the state machine is executing, with their permission to cache.
-    pub(crate) answering: BTreeMap<RequestId, Option<Grant>>,
+    pub(crate) executing_reads: BTreeMap<RequestId, Option<Grant>>,
     pub(crate) writes: Writes,
     pub(crate) failed_holders: FailedHolders,
 }
@@ -55,35 +55,35 @@ pub(crate) struct KeepAlive {
     pub(crate) heard: EventNumber,
 }
 
-impl Office {
+impl Master {
     fn new(epoch: Epoch, now: Time) -> Self {
         Self {
             epoch,
             has_begun: false,
             begin_proposed: now,
             lease: MasterLease::new(now),
-            tenants: BTreeMap::new(),
-            asking: BTreeMap::new(),
+            sessions: BTreeMap::new(),
+            session_requests: BTreeMap::new(),
             opening: BTreeMap::new(),
             sessions_opened: 0,
             last_keep_alive: BTreeMap::new(),
             early: BTreeMap::new(),
             inbox: VecDeque::new(),
             taken: TakenRequests::default(),
-            questions: Vec::new(),
-            answering: BTreeMap::new(),
+            pending_reads: Vec::new(),
+            executing_reads: BTreeMap::new(),
             writes: Writes::default(),
             failed_holders: FailedHolders::default(),
         }
     }
 
     /// Whether the master is ready to serve clients.
-    pub(crate) fn is_open(&self) -> bool {
-        self.has_begun && !self.tenants.values().any(Tenant::is_unaware)
+    pub(crate) fn is_serving(&self) -> bool {
+        self.has_begun && !self.sessions.values().any(MasterSession::has_pending_fail_over)
     }
 
     /// Queues a call until the master is ready.
-    pub(crate) fn take_in(&mut self, id: RequestId, call: Call) {
+    pub(crate) fn enqueue(&mut self, id: RequestId, call: Call) {
         if self.inbox.len() < INBOX_MAX {
             self.inbox.push_back((id, call));
         }
@@ -94,7 +94,7 @@ impl Office {
     fn openings(&mut self, now: Time, repeat_after_us: u64) -> Vec<Entry> {
         let epoch = self.epoch;
         let mut entries = Vec::new();
-        for node in self.asking.keys() {
+        for node in self.session_requests.keys() {
             let proposed = self.opening.get(node).copied();
             if proposed.is_some_and(|(_, at)| now.micros_since(at) < repeat_after_us) {
                 continue;
@@ -114,15 +114,15 @@ impl Office {
     /// Removes the expired sessions and returns the entries that end them.
     fn endings(&mut self, now: Time) -> Vec<Entry> {
         let epoch = self.epoch;
-        let over = self.tenants.extract_if(.., |_, tenant| tenant.lease_ends <= now);
-        let end = |(node, Tenant { session, .. })| Entry::End { epoch, node, session };
+        let over = self.sessions.extract_if(.., |_, state| state.lease_ends <= now);
+        let end = |(node, MasterSession { session, .. })| Entry::End { epoch, node, session };
         over.map(end).collect()
     }
 
     /// The requests that have not been proposed to the cell.
-    fn untouched(&self) -> impl Iterator<Item = RequestId> {
+    fn unproposed(&self) -> impl Iterator<Item = RequestId> {
         let waiting = self.inbox.iter().map(|(id, _)| *id);
-        let reads = self.questions.iter().map(|question| question.id);
+        let reads = self.pending_reads.iter().map(|pending_read| pending_read.id);
         let writes = self.writes.waiting.values().map(|write| write.id);
         waiting.chain(reads).chain(writes)
     }
@@ -130,32 +130,32 @@ impl Office {
 
 impl Chubby {
     /// Becomes master when this node leads the cell, and steps down when it no longer does.
-    pub(crate) fn see_to_office(&mut self) {
+    pub(crate) fn update_master_role(&mut self) {
         let status = self.cell.status();
         let leads = (status.role == Role::Leader).then_some(Epoch(status.term));
-        if self.office.as_ref().map(|office| office.epoch) == leads {
+        if self.master_state.as_ref().map(|master| master.epoch) == leads {
             return;
         }
-        for id in self.office.take().iter().flat_map(Office::untouched) {
-            if self.is_mine(id) {
+        for id in self.master_state.take().iter().flat_map(Master::unproposed) {
+            if self.is_local_request(id) {
                 self.refuse(id, Refusal::Unavailable);
             }
         }
         if let Some(epoch) = leads {
             // A master needs no session with itself.
             self.library.end_session();
-            self.office = Some(Office::new(epoch, self.now));
+            self.master_state = Some(Master::new(epoch, self.now));
             self.propose_epoch(epoch);
         }
     }
 
     fn propose_epoch(&mut self, epoch: Epoch) {
         let master = self.id;
-        self.enter(&Entry::Begin { epoch, master });
+        self.propose_internal(&Entry::Begin { epoch, master });
     }
 
     /// Proposes an entry that has no client.
-    fn enter(&mut self, entry: &Entry) {
+    fn propose_internal(&mut self, entry: &Entry) {
         // Incarnation 0 never exists, so no client receives a response.
         let id = RequestId {
             node: self.id,
@@ -168,72 +168,74 @@ impl Chubby {
     /// Begins this master's epoch, inheriting the sessions that may have cached data from the session table.
     pub(crate) fn begin_epoch(&mut self, epoch: Epoch) {
         let lease_ends = self.now.plus_micros(self.options.session_lease_us);
-        let is_forgetful = self.is(Mutant::SessionsForgotten);
-        let Some(office) = self.office.as_mut().filter(|office| office.epoch == epoch) else {
+        let ignores_sessions = self.is(Mutant::SessionsForgotten);
+        let Some(master) = self.master_state.as_mut().filter(|master| master.epoch == epoch) else {
             return;
         };
-        office.has_begun = true;
-        let sessions = self.ledger.sessions.iter().filter(|_| !is_forgetful);
-        office.tenants = sessions
-            .map(|(node, session)| (*node, Tenant::inherited(*session, lease_ends)))
+        master.has_begun = true;
+        let sessions = self.session_table.sessions.iter().filter(|_| !ignores_sessions);
+        master.sessions = sessions
+            .map(|(node, session)| (*node, MasterSession::inherited(*session, lease_ends)))
             .collect();
-        for (node, keep_alive) in std::mem::take(&mut office.early) {
-            self.hear_keep_alive(node, keep_alive);
+        for (node, keep_alive) in std::mem::take(&mut master.early) {
+            self.process_keep_alive(node, keep_alive);
         }
     }
 
     /// Activates a session once the entry that opens it is applied.
     pub(crate) fn open_session(&mut self, epoch: Epoch, node: NodeId, session: SessionId) {
         let lease_ends = self.now.plus_micros(self.options.session_lease_us);
-        if let Some(office) = self.office.as_mut().filter(|office| office.epoch == epoch)
-            && office.opening.remove(&node).is_some()
+        if let Some(master) = self.master_state.as_mut().filter(|master| master.epoch == epoch)
+            && master.opening.remove(&node).is_some()
         {
-            let asked = office.asking.remove(&node);
-            let tenant = Tenant::new(session, lease_ends, asked);
-            office.tenants.insert(node, tenant);
+            let keep_alive = master.session_requests.remove(&node);
+            let state = MasterSession::new(session, lease_ends, keep_alive);
+            master.sessions.insert(node, state);
         }
     }
 
     /// Runs the master's pending work, before the replica's output is collected.
-    pub(crate) fn govern(&mut self) {
+    pub(crate) fn run_master(&mut self) {
         self.renew_master_lease();
         let (now, repeat_after_us) = (self.now, self.options.session_lease_us);
-        let Some(office) = &mut self.office else { return };
-        if !office.has_begun {
-            if now.micros_since(office.begin_proposed) >= repeat_after_us {
-                office.begin_proposed = now;
-                let epoch = office.epoch;
+        let Some(master) = &mut self.master_state else {
+            return;
+        };
+        if !master.has_begun {
+            if now.micros_since(master.begin_proposed) >= repeat_after_us {
+                master.begin_proposed = now;
+                let epoch = master.epoch;
                 self.propose_epoch(epoch);
             }
             return;
         }
-        let mut entries = office.openings(now, repeat_after_us);
-        entries.extend(office.endings(now));
-        let calls = match office.is_open() {
-            true => std::mem::take(&mut office.inbox),
+        let mut entries = master.openings(now, repeat_after_us);
+        entries.extend(master.endings(now));
+        let calls = match master.is_serving() {
+            true => std::mem::take(&mut master.inbox),
             false => VecDeque::new(),
         };
         for entry in entries {
-            self.enter(&entry);
+            self.propose_internal(&entry);
         }
         for (id, call) in calls {
             self.start_call(id, call);
         }
-        self.propose_settled();
+        self.propose_ready_writes();
     }
 
     fn start_call(&mut self, id: RequestId, call: Call) {
         match call {
             Call::Write(command) => self.start_write(id, command),
             Call::Read { query, keeps } => {
-                let question = Question {
+                let pending_read = PendingRead {
                     id,
                     query,
                     keeps,
-                    needs: None,
+                    read_index: None,
                 };
-                if let Some(office) = &mut self.office {
-                    office.questions.push(question);
+                if let Some(master) = &mut self.master_state {
+                    master.pending_reads.push(pending_read);
                 }
             }
         }
@@ -241,10 +243,10 @@ impl Chubby {
 
     /// Handles a forwarded call. Duplicate writes are ignored.
     pub(crate) fn on_call(&mut self, epoch: Epoch, id: RequestId, call: Call) {
-        if let Some(office) = self.office.as_mut().filter(|office| office.epoch == epoch)
-            && (matches!(call, Call::Read { .. }) || office.taken.take(id))
+        if let Some(master) = self.master_state.as_mut().filter(|master| master.epoch == epoch)
+            && (matches!(call, Call::Read { .. }) || master.taken.take(id))
         {
-            office.take_in(id, call);
+            master.enqueue(id, call);
         }
     }
 
@@ -256,23 +258,25 @@ impl Chubby {
         incarnation: Incarnation,
         keep_alive: KeepAlive,
     ) {
-        let Some(office) = self.office.as_mut().filter(|office| office.epoch == epoch) else {
+        let Some(master) = self.master_state.as_mut().filter(|master| master.epoch == epoch) else {
             return;
         };
         let this = (incarnation, keep_alive.number);
-        if office.last_keep_alive.get(&from) >= Some(&this) {
+        if master.last_keep_alive.get(&from) >= Some(&this) {
             return;
         }
-        office.last_keep_alive.insert(from, this);
-        if office.has_begun {
-            self.hear_keep_alive(from, keep_alive);
+        master.last_keep_alive.insert(from, this);
+        if master.has_begun {
+            self.process_keep_alive(from, keep_alive);
         } else {
-            office.early.insert(from, keep_alive);
+            master.early.insert(from, keep_alive);
         }
     }
 
-    fn hear_keep_alive(&mut self, from: NodeId, keep_alive: KeepAlive) {
-        let Some(office) = &mut self.office else { return };
+    fn process_keep_alive(&mut self, from: NodeId, keep_alive: KeepAlive) {
+        let Some(master) = &mut self.master_state else {
+            return;
+        };
         let KeepAlive {
             number,
             since,
@@ -280,14 +284,14 @@ impl Chubby {
             heard,
         } = keep_alive;
         let Some(session) = session else {
-            office.asking.insert(from, (number, since));
+            master.session_requests.insert(from, (number, since));
             return;
         };
-        match office.tenants.get_mut(&from) {
-            Some(tenant) if tenant.session == session => tenant.keep_alive(number, heard, since),
+        match master.sessions.get_mut(&from) {
+            Some(state) if state.session == session => state.keep_alive(number, heard, since),
             _ => {
-                let epoch = office.epoch;
-                self.tell(from, Message::Ended { epoch, number });
+                let epoch = master.epoch;
+                self.send(from, Message::Ended { epoch, number });
             }
         }
     }
@@ -299,17 +303,19 @@ impl Chubby {
         }
         let (now, lease_us) = (self.now, self.options.session_lease_us);
         let hold_us = self.options.keep_alive_us();
-        let Some(office) = &mut self.office else { return };
-        let epoch = office.epoch;
+        let Some(master) = &mut self.master_state else {
+            return;
+        };
+        let epoch = master.epoch;
         let mut answers = Vec::new();
-        for (node, tenant) in &mut office.tenants {
-            if tenant.answers_at(hold_us).is_some_and(|at| at <= now)
-                && let Some((number, since, up_to, events)) = tenant.extend(now, lease_us)
+        for (node, state) in &mut master.sessions {
+            if state.responds_at(hold_us).is_some_and(|at| at <= now)
+                && let Some((number, since, up_to, events)) = state.extend(now, lease_us)
             {
                 let kept = Message::Kept {
                     epoch,
                     number,
-                    session: tenant.session,
+                    session: state.session,
                     held_us: now.micros_since(since),
                     up_to,
                     events,
@@ -318,18 +324,18 @@ impl Chubby {
             }
         }
         for (node, kept) in answers {
-            self.tell(node, kept);
+            self.send(node, kept);
         }
     }
 
     /// The master's next timer deadline.
-    pub(crate) fn office_deadline(&self) -> Option<Time> {
-        let office = self.office.as_ref()?;
+    pub(crate) fn master_deadline(&self) -> Option<Time> {
+        let master = self.master_state.as_ref()?;
         let hold_us = self.options.keep_alive_us();
         let may_answer = self.holds_master_lease();
-        let answers = office.tenants.values().filter(|_| may_answer);
-        let answers = answers.filter_map(|tenant| tenant.answers_at(hold_us));
-        let ends = office.tenants.values().map(|tenant| tenant.lease_ends);
-        answers.chain(ends).chain([office.lease.renews_at()]).min()
+        let answers = master.sessions.values().filter(|_| may_answer);
+        let answers = answers.filter_map(|state| state.responds_at(hold_us));
+        let ends = master.sessions.values().map(|state| state.lease_ends);
+        answers.chain(ends).chain([master.lease.renews_at()]).min()
     }
 }
