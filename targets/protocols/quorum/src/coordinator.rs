@@ -15,16 +15,16 @@ use crate::{Mutant, Quorum, Quorums, Stamp};
 pub(crate) struct Request {
     id: RequestId,
     key: u64,
-    goal: Goal,
+    operation: Operation,
     phase: Phase,
     since: Time,
     /// When messages were last sent to the replicas.
-    asked: Time,
+    sent_at: Time,
 }
 
 /// The client's operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Goal {
+enum Operation {
     Write(i64),
     Read(ReadMode),
 }
@@ -33,17 +33,17 @@ enum Goal {
 #[derive(Debug)]
 enum Phase {
     /// The query phase, with the responses so far.
-    Asking(BTreeMap<NodeId, Option<Cell>>),
+    Query(BTreeMap<NodeId, Option<Cell>>),
     /// The update phase, with the replicas that have the value.
-    Storing { cell: Cell, at: BTreeSet<NodeId> },
+    Update { cell: Cell, at: BTreeSet<NodeId> },
 }
 
 impl Quorums {
     /// The number of responses that the query phase needs.
-    fn answers_for(self, goal: Goal) -> usize {
-        match goal {
-            Goal::Read(ReadMode::One) => 1,
-            Goal::Read(_) | Goal::Write(_) => self.r,
+    fn responses_needed(self, operation: Operation) -> usize {
+        match operation {
+            Operation::Read(ReadMode::One) => 1,
+            Operation::Read(_) | Operation::Write(_) => self.r,
         }
     }
 }
@@ -52,13 +52,13 @@ impl Quorum {
     pub(crate) fn start_write(&mut self, id: RequestId, command: &[u8]) {
         match Command::decode(command) {
             Ok(Command::Write { key, value }) if self.is(Mutant::VersionWithoutAsking) => {
-                let own = self.shelf.register(key);
-                self.begin(id, key, Goal::Write(value));
-                self.write_after(id, value, own);
+                let own = self.storage.register(key);
+                self.begin(id, key, Operation::Write(value));
+                self.start_update(id, value, own);
             }
             Ok(Command::Write { key, value }) => {
-                self.begin(id, key, Goal::Write(value));
-                self.ask_the_silent(id.seq);
+                self.begin(id, key, Operation::Write(value));
+                self.send_to_pending(id.seq);
             }
             Ok(Command::Cas { .. } | Command::Steps(_)) => self.refuse(id, Refusal::NotSupported),
             Err(_) => self.answer(id, &Answer::Malformed, self.id),
@@ -68,94 +68,104 @@ impl Quorum {
     pub(crate) fn start_read(&mut self, id: RequestId, mode: ReadMode, query: &[u8]) {
         match Query::decode(query) {
             Ok(Query::Read { key }) => {
-                self.begin(id, key, Goal::Read(mode));
-                self.ask_the_silent(id.seq);
+                self.begin(id, key, Operation::Read(mode));
+                self.send_to_pending(id.seq);
             }
             Ok(Query::Steps(_)) => self.refuse(id, Refusal::NotSupported),
             Err(_) => self.answer(id, &Answer::Malformed, self.id),
         }
     }
 
-    fn begin(&mut self, id: RequestId, key: u64, goal: Goal) {
-        let (since, asked) = (self.now, self.now);
+    fn begin(&mut self, id: RequestId, key: u64, operation: Operation) {
+        let (since, sent_at) = (self.now, self.now);
         let request = Request {
             id,
             key,
-            goal,
-            phase: Phase::Asking(BTreeMap::new()),
+            operation,
+            phase: Phase::Query(BTreeMap::new()),
             since,
-            asked,
+            sent_at,
         };
         self.requests.insert(id.seq, request);
     }
 
     /// The request, unless it has finished or belongs to an earlier incarnation.
     fn request(&mut self, id: RequestId) -> Option<&mut Request> {
-        let is_mine = id.node == self.id && id.incarnation == self.incarnation;
-        self.requests.get_mut(&id.seq).filter(|_| is_mine)
+        let is_local = id.node == self.id && id.incarnation == self.incarnation;
+        self.requests.get_mut(&id.seq).filter(|_| is_local)
     }
 
     /// Sends the current phase's message to the replicas that have not responded.
-    fn ask_the_silent(&mut self, seq: u64) {
+    fn send_to_pending(&mut self, seq: u64) {
         let now = self.now;
         let Some(request) = self.requests.get_mut(&seq) else {
             return;
         };
-        request.asked = now;
+        request.sent_at = now;
         let (id, key) = (request.id, request.key);
         let mut replicas = self.ring.replicas(key);
         match &request.phase {
-            Phase::Asking(answers) => {
+            Phase::Query(responses) => {
                 // If one response suffices and this node is a replica, use the local copy.
-                if self.quorums.answers_for(request.goal) == 1 && replicas.contains(&self.id) {
+                if self.quorums.responses_needed(request.operation) == 1 && replicas.contains(&self.id) {
                     replicas = vec![self.id];
                 }
-                replicas.retain(|replica| !answers.contains_key(replica));
+                replicas.retain(|replica| !responses.contains_key(replica));
                 for home in replicas {
-                    self.tell(home, Message::Ask { id, key, home });
+                    self.send(home, Message::Ask { id, key, home });
                 }
             }
-            Phase::Storing { cell, at } => {
+            Phase::Update { cell, at } => {
                 let cell = *cell;
                 replicas.retain(|replica| !at.contains(replica));
                 for home in replicas {
-                    self.tell(home, Message::Store { id, key, cell, home });
+                    self.send(home, Message::Store { id, key, cell, home });
                 }
             }
         }
     }
 
     /// Handles a query response from replica `home`, or from its fallback node.
-    pub(crate) fn on_held(&mut self, from: NodeId, home: NodeId, id: RequestId, cell: Option<Cell>) {
+    pub(crate) fn on_query_response(
+        &mut self,
+        from: NodeId,
+        home: NodeId,
+        id: RequestId,
+        cell: Option<Cell>,
+    ) {
         let quorums = self.quorums;
         let Some(request) = self.request(id) else { return };
-        let (key, goal) = (request.key, request.goal);
-        let Phase::Asking(answers) = &mut request.phase else {
+        let (key, operation) = (request.key, request.operation);
+        let Phase::Query(responses) = &mut request.phase else {
             return;
         };
-        answers.insert(home, cell);
-        if answers.len() < quorums.answers_for(goal) {
+        responses.insert(home, cell);
+        if responses.len() < quorums.responses_needed(operation) {
             return;
         }
-        let answers = std::mem::take(answers);
-        let latest = answers.values().flatten().copied().max_by_key(|cell| cell.stamp);
-        match goal {
-            Goal::Write(value) => self.write_after(id, value, latest),
-            Goal::Read(ReadMode::One) => self.show_client(id, latest, from),
-            Goal::Read(ReadMode::Quorum) if self.is(Mutant::FirstInsteadOfLatest) => {
-                let first = answers.values().next().copied().flatten();
-                self.show_client(id, first, self.id);
+        let responses = std::mem::take(responses);
+        let latest = responses
+            .values()
+            .flatten()
+            .copied()
+            .max_by_key(|cell| cell.stamp);
+        match operation {
+            Operation::Write(value) => self.start_update(id, value, latest),
+            Operation::Read(ReadMode::One) => self.respond_to_read(id, latest, from),
+            Operation::Read(ReadMode::Quorum) if self.is(Mutant::FirstInsteadOfLatest) => {
+                let first = responses.values().next().copied().flatten();
+                self.respond_to_read(id, first, self.id);
             }
-            Goal::Read(ReadMode::Quorum) => {
-                self.repair(id, key, latest, &answers);
-                self.show_client(id, latest, self.id);
+            Operation::Read(ReadMode::Quorum) => {
+                self.repair(id, key, latest, &responses);
+                self.respond_to_read(id, latest, self.id);
             }
-            Goal::Read(ReadMode::Atomic) => self.write_back(id, key, latest, &answers),
+            Operation::Read(ReadMode::Atomic) => self.write_back(id, key, latest, &responses),
         }
     }
 
     /// Starts the update phase of a write, with a unique version greater than `latest`.
-    fn write_after(&mut self, id: RequestId, value: i64, latest: Option<Cell>) {
+    fn start_update(&mut self, id: RequestId, value: i64, latest: Option<Cell>) {
         let life = match self.is(Mutant::VersionReused) {
             true => splitbrain_consensus::Incarnation(0),
             false => self.incarnation,
@@ -163,10 +173,10 @@ impl Quorum {
         let Some(key) = self.request(id).map(|request| request.key) else {
             return;
         };
-        let drawn = self.drawn.entry(key).or_default();
-        *drawn = latest.map_or(0, |cell| cell.stamp.counter).max(*drawn) + 1;
+        let last_counter = self.last_counter.entry(key).or_default();
+        *last_counter = latest.map_or(0, |cell| cell.stamp.counter).max(*last_counter) + 1;
         let stamp = Stamp {
-            counter: *drawn,
+            counter: *last_counter,
             node: self.id,
             life,
         };
@@ -176,8 +186,8 @@ impl Quorum {
     /// Starts the update phase. The replicas in `at` already have the value.
     fn store(&mut self, id: RequestId, cell: Cell, at: BTreeSet<NodeId>) {
         if let Some(request) = self.request(id) {
-            request.phase = Phase::Storing { cell, at };
-            self.ask_the_silent(id.seq);
+            request.phase = Phase::Update { cell, at };
+            self.send_to_pending(id.seq);
         }
     }
 
@@ -187,20 +197,20 @@ impl Quorum {
         id: RequestId,
         key: u64,
         latest: Option<Cell>,
-        answers: &BTreeMap<NodeId, Option<Cell>>,
+        responses: &BTreeMap<NodeId, Option<Cell>>,
     ) {
         let Some(cell) = latest else {
-            return self.show_client(id, None, self.id);
+            return self.respond_to_read(id, None, self.id);
         };
-        let has_it = answers.iter().filter(|(_, held)| **held == latest);
+        let has_it = responses.iter().filter(|(_, held)| **held == latest);
         let at: BTreeSet<NodeId> = has_it.map(|(replica, _)| *replica).collect();
         if at.len() >= self.quorums.w {
-            self.repair(id, key, latest, answers);
-            self.show_client(id, latest, self.id);
+            self.repair(id, key, latest, responses);
+            self.respond_to_read(id, latest, self.id);
         } else {
             self.store(id, cell, at);
             if self.is(Mutant::AtomicWithoutWaiting) {
-                self.show_client(id, latest, self.id);
+                self.respond_to_read(id, latest, self.id);
             }
         }
     }
@@ -211,14 +221,14 @@ impl Quorum {
         id: RequestId,
         key: u64,
         latest: Option<Cell>,
-        answers: &BTreeMap<NodeId, Option<Cell>>,
+        responses: &BTreeMap<NodeId, Option<Cell>>,
     ) {
         let Some(cell) = latest.filter(|_| self.options.read_repair) else {
             return;
         };
-        for (home, _) in answers.iter().filter(|(_, held)| **held != latest) {
+        for (home, _) in responses.iter().filter(|(_, held)| **held != latest) {
             let home = *home;
-            self.tell(home, Message::Store { id, key, cell, home });
+            self.send(home, Message::Store { id, key, cell, home });
         }
     }
 
@@ -227,32 +237,32 @@ impl Quorum {
         let (me, needed) = (self.id, self.quorums.w);
         let is_early = self.is(Mutant::AckBeforeQuorum);
         let Some(request) = self.request(id) else { return };
-        let (key, goal) = (request.key, request.goal);
-        let Phase::Storing { cell, at } = &mut request.phase else {
+        let (key, operation) = (request.key, request.operation);
+        let Phase::Update { cell, at } = &mut request.phase else {
             return;
         };
         at.insert(home);
         let (cell, count, is_here) = (*cell, at.len(), at.contains(&me));
-        let is_done = match goal {
-            Goal::Write(_) if is_early => true,
+        let is_done = match operation {
+            Operation::Write(_) if is_early => true,
             // Also wait for the local replica, so that a local read observes the write.
-            Goal::Write(_) => count >= needed && (is_here || !self.ring.replicas(key).contains(&me)),
-            Goal::Read(_) => count >= needed,
+            Operation::Write(_) => count >= needed && (is_here || !self.ring.replicas(key).contains(&me)),
+            Operation::Read(_) => count >= needed,
         };
         if !is_done {
             return;
         }
-        match goal {
-            Goal::Write(_) => {
+        match operation {
+            Operation::Write(_) => {
                 let version = cell.stamp.version();
                 self.answer(id, &Answer::Written { version }, self.id);
             }
-            Goal::Read(_) => self.show_client(id, Some(cell), self.id),
+            Operation::Read(_) => self.respond_to_read(id, Some(cell), self.id),
         }
     }
 
     /// Responds to a read.
-    fn show_client(&mut self, id: RequestId, cell: Option<Cell>, served_by: NodeId) {
+    fn respond_to_read(&mut self, id: RequestId, cell: Option<Cell>, served_by: NodeId) {
         let answer = Answer::Value {
             value: cell.map(|cell| cell.value),
             version: cell.map_or(Version(0), |cell| cell.stamp.version()),
@@ -278,7 +288,7 @@ impl Quorum {
         }
         let (now, repeat_us) = (self.now, self.options.repeat_after_us);
         self.next_sweep = now.plus_micros(repeat_us);
-        let late = |request: &&Request| now.micros_since(request.asked) >= repeat_us;
+        let late = |request: &&Request| now.micros_since(request.sent_at) >= repeat_us;
         let late: Vec<u64> = self
             .requests
             .values()
@@ -288,43 +298,43 @@ impl Quorum {
         for seq in late {
             let request = &self.requests[&seq];
             if now.micros_since(request.since) < self.options.give_up_after_us {
-                self.ask_the_silent(seq);
-                self.ask_stand_ins(seq);
+                self.send_to_pending(seq);
+                self.send_to_fallbacks(seq);
                 continue;
             }
             // A write in its update phase may have reached a replica, and a later read may propagate it. Other requests
             // have had no effect.
-            let refusal = match (request.goal, &request.phase) {
-                (Goal::Write(_), Phase::Storing { .. }) => Refusal::Unknown,
+            let refusal = match (request.operation, &request.phase) {
+                (Operation::Write(_), Phase::Update { .. }) => Refusal::Unknown,
                 _ => Refusal::Unavailable,
             };
             let id = request.id;
             self.requests.remove(&seq);
             self.refuse(id, refusal);
         }
-        self.bring_hints();
+        self.deliver_hints();
     }
 
     /// Sloppy quorum: if hinted handoff is enabled, contacts fallback nodes in place of unresponsive replicas.
-    fn ask_stand_ins(&mut self, seq: u64) {
+    fn send_to_fallbacks(&mut self, seq: u64) {
         let Some(request) = self.requests.get(&seq).filter(|_| self.options.hinted_hand_off) else {
             return;
         };
         let (id, key) = (request.id, request.key);
-        let (cell, answered): (Option<Cell>, BTreeSet<NodeId>) = match &request.phase {
+        let (cell, responded): (Option<Cell>, BTreeSet<NodeId>) = match &request.phase {
             // Single-replica reads are monotonic per replica, which a fallback node cannot guarantee.
-            Phase::Asking(_) if request.goal == Goal::Read(ReadMode::One) => return,
-            Phase::Asking(answers) => (None, answers.keys().copied().collect()),
-            Phase::Storing { cell, at } => (Some(*cell), at.clone()),
+            Phase::Query(_) if request.operation == Operation::Read(ReadMode::One) => return,
+            Phase::Query(responses) => (None, responses.keys().copied().collect()),
+            Phase::Update { cell, at } => (Some(*cell), at.clone()),
         };
-        let mut silent = self.ring.replicas(key);
-        silent.retain(|home| !answered.contains(home));
-        for (home, stand_in) in self.stand_ins(key, &silent) {
+        let mut unresponsive = self.ring.replicas(key);
+        unresponsive.retain(|home| !responded.contains(home));
+        for (home, fallback) in self.fallbacks(key, &unresponsive) {
             let message = match cell {
                 None => Message::Ask { id, key, home },
                 Some(cell) => Message::Store { id, key, cell, home },
             };
-            self.tell(stand_in, message);
+            self.send(fallback, message);
         }
     }
 }

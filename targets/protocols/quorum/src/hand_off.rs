@@ -9,28 +9,28 @@ use crate::Quorum;
 use crate::message::{Cell, Message};
 
 /// The maximum number of hints sent to a replica at once. The rest follow when these are acknowledged.
-const HINTS_AT_ONCE: usize = 100;
+const HINT_BATCH_MAX: usize = 100;
 
 impl Quorum {
     /// Pairs each unresponsive replica of `key` with a fallback node, round-robin from the next nodes on the ring.
-    pub(crate) fn stand_ins(&self, key: u64, silent: &[NodeId]) -> Vec<(NodeId, NodeId)> {
+    pub(crate) fn fallbacks(&self, key: u64, unresponsive: &[NodeId]) -> Vec<(NodeId, NodeId)> {
         let others = self.ring.others(key);
-        let stand_ins = others.iter().cycle();
+        let fallbacks = others.iter().cycle();
         // The result is empty if there are no other nodes.
-        silent.iter().copied().zip(stand_ins.copied()).collect()
+        unresponsive.iter().copied().zip(fallbacks.copied()).collect()
     }
 
     /// Sends the stored hints to their replicas.
-    pub(crate) fn bring_hints(&mut self) {
+    pub(crate) fn deliver_hints(&mut self) {
         let mut counts: BTreeMap<NodeId, usize> = BTreeMap::new();
         let is_next = |(home, ..): &(NodeId, u64, Cell)| {
             let count = counts.entry(*home).or_default();
             *count += 1;
-            *count <= HINTS_AT_ONCE
+            *count <= HINT_BATCH_MAX
         };
-        let hints: Vec<(NodeId, u64, Cell)> = self.shelf.hints().filter(is_next).collect();
+        let hints: Vec<(NodeId, u64, Cell)> = self.storage.hints().filter(is_next).collect();
         for (home, key, cell) in hints {
-            self.tell(home, Message::HandOff { key, cell });
+            self.send(home, Message::HandOff { key, cell });
         }
     }
 }

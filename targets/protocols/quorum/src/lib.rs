@@ -65,7 +65,7 @@ mod waro;
 pub use mutants::{MUTANTS, Mutant};
 pub use options::{Kind, OptionError, Options};
 pub use reads::ReadMode;
-pub use ring::{Misfit, Quorums};
+pub use ring::{QuorumError, Quorums};
 pub use splitbrain_consensus::UnknownReadMode;
 pub use stamp::Stamp;
 pub use store::Quorum;

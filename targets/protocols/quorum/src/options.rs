@@ -1,7 +1,7 @@
 //! Node configuration.
 
 use crate::mutants::Mutant;
-use crate::ring::{Misfit, Quorums};
+use crate::ring::{QuorumError, Quorums};
 
 /// The variant of the protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -82,13 +82,13 @@ impl Options {
     ///
     /// # Errors
     /// If the options are impossible for that cluster size.
-    pub fn quorums(&self, nodes: usize) -> Result<Quorums, Misfit> {
+    pub fn quorums(&self, nodes: usize) -> Result<Quorums, QuorumError> {
         let n = self.n.unwrap_or(nodes);
         if n > nodes {
-            return Err(Misfit::TooManyReplicas { n, nodes });
+            return Err(QuorumError::TooManyReplicas { n, nodes });
         }
         if self.hinted_hand_off && n == nodes {
-            return Err(Misfit::NobodyToHandTo(nodes));
+            return Err(QuorumError::NoFallbackNodes(nodes));
         }
         let majority = splitbrain_consensus::quorum::majority(n);
         let (r, w) = match self.kind {
@@ -97,7 +97,7 @@ impl Options {
         };
         for (name, needed) in [("r", r), ("w", w)] {
             if needed > n {
-                return Err(Misfit::TooManyAnswers { name, needed, n });
+                return Err(QuorumError::QuorumTooLarge { name, needed, n });
             }
         }
         Ok(Quorums { n, r, w })
@@ -154,7 +154,7 @@ impl Options {
 
     /// The names of the options. `waro` fixes R and W, so it omits the options that concern them.
     fn known(&self) -> &'static [&'static str] {
-        const OF_BOTH: usize = 4;
+        const COMMON: usize = 4;
         const KNOWN: [&str; 8] = [
             "n",
             "repeat-after-ms",
@@ -167,7 +167,7 @@ impl Options {
         ];
         match self.kind {
             Kind::Quorum => &KNOWN,
-            Kind::WriteAllReadOne => &KNOWN[..OF_BOTH],
+            Kind::WriteAllReadOne => &KNOWN[..COMMON],
         }
     }
 }
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn quorums_that_cannot_be_are_refused_with_what_to_change() {
+    fn impossible_quorums_are_rejected_with_a_fix() {
         for (options, expected) in [
             (
                 with(&[("n", "5")]),
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn every_option_can_be_set_and_what_makes_no_sense_is_refused_by_name() {
+    fn every_option_can_be_set_and_invalid_values_are_rejected() {
         for name in Options::default().known() {
             let value = if *name == "read-repair" { "0" } else { "1" };
             assert_ne!(with(&[(name, value)]), Options::default(), "{name}");

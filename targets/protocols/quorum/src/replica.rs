@@ -9,27 +9,27 @@ use crate::{Mutant, Quorum, Stamp};
 
 /// A record that is not yet durable, and the acknowledgment to send when it is.
 #[derive(Clone, Copy, Debug)]
-struct Written {
+struct PendingWrite {
     record: Record,
-    then: Option<(NodeId, Message)>,
+    ack: Option<(NodeId, Message)>,
 }
 
 /// A node's registers and hints.
 #[derive(Debug, Default)]
-pub(crate) struct Shelf {
+pub(crate) struct Storage {
     /// The durable values of its registers.
     registers: BTreeMap<u64, Cell>,
     /// Writes stored for unreachable replicas.
     hints: BTreeMap<(NodeId, u64), Cell>,
     /// Records of the next batch.
-    new: Vec<Written>,
+    new: Vec<PendingWrite>,
     /// Batches that are being persisted, with their log positions.
-    on_their_way: VecDeque<(u64, Vec<Written>)>,
+    pending: VecDeque<(u64, Vec<PendingWrite>)>,
     /// The number of records in the log, including obsolete ones.
     records: usize,
 }
 
-impl Shelf {
+impl Storage {
     pub(crate) fn register(&self, key: u64) -> Option<Cell> {
         self.registers.get(&key).copied()
     }
@@ -40,7 +40,7 @@ impl Shelf {
     }
 
     /// Discards a delivered hint, unless a later write has replaced it.
-    pub(crate) fn forget_hint(&mut self, home: NodeId, key: u64, stamp: Stamp) {
+    pub(crate) fn remove_hint(&mut self, home: NodeId, key: u64, stamp: Stamp) {
         if self
             .hints
             .get(&(home, key))
@@ -51,9 +51,8 @@ impl Shelf {
     }
 
     /// Records that the current batch was passed to the host as log position `position`.
-    pub(crate) fn handed_out(&mut self, position: u64) {
-        self.on_their_way
-            .push_back((position, std::mem::take(&mut self.new)));
+    pub(crate) fn submit_batch(&mut self, position: u64) {
+        self.pending.push_back((position, std::mem::take(&mut self.new)));
     }
 
     /// The compacted log: the latest record for each register and hint, whether durable or pending.
@@ -61,8 +60,8 @@ impl Shelf {
         let registers = self.registers.iter().map(|(key, cell)| ((me, *key), *cell));
         let hints = self.hints.iter().map(|(place, cell)| (*place, *cell));
         let mut latest: BTreeMap<(NodeId, u64), Cell> = registers.chain(hints).collect();
-        let batches = self.on_their_way.iter().map(|(_, batch)| batch);
-        for Written { record, .. } in batches.chain([&self.new]).flatten() {
+        let batches = self.pending.iter().map(|(_, batch)| batch);
+        for PendingWrite { record, .. } in batches.chain([&self.new]).flatten() {
             let held = latest.entry((record.home, record.key)).or_insert(record.cell);
             if held.stamp < record.cell.stamp {
                 *held = record.cell;
@@ -77,56 +76,56 @@ impl Quorum {
     /// The durable value of a register: this node's own, or its hint for replica `home`.
     pub(crate) fn held(&self, home: NodeId, key: u64) -> Option<Cell> {
         match home == self.id {
-            true => self.shelf.register(key),
-            false => self.shelf.hints.get(&(home, key)).copied(),
+            true => self.storage.register(key),
+            false => self.storage.hints.get(&(home, key)).copied(),
         }
     }
 
-    /// Stores a value unless there is a later version, and sends `then` to `from` once either is durable.
-    pub(crate) fn keep(&mut self, record: Record, from: NodeId, then: Message) {
+    /// Stores a value unless there is a later version, and sends `ack` to `from` once either is durable.
+    pub(crate) fn persist(&mut self, record: Record, from: NodeId, ack: Message) {
         let held = self.held(record.home, record.key);
         if held.is_some_and(|held| held.stamp >= record.cell.stamp) && !self.is(Mutant::OlderReplacesNewer) {
-            self.tell(from, then);
+            self.send(from, ack);
             return;
         }
         self.out.records.push(record);
         self.out.sync = true;
-        self.shelf.records += 1;
+        self.storage.records += 1;
         let is_early = self.is(Mutant::AckBeforeSync);
-        self.shelf.new.push(Written {
+        self.storage.new.push(PendingWrite {
             record,
-            then: (!is_early).then_some((from, then)),
+            ack: (!is_early).then_some((from, ack)),
         });
         if is_early {
-            self.show(record);
-            self.tell(from, then);
+            self.apply(record);
+            self.send(from, ack);
         }
     }
 
     /// Replays the log after a restart.
     pub(crate) fn replay(&mut self, records: Vec<Record>) {
-        self.shelf.records = records.len();
-        records.into_iter().for_each(|record| self.show(record));
+        self.storage.records = records.len();
+        records.into_iter().for_each(|record| self.apply(record));
     }
 
     /// Applies and acknowledges the records that are durable up to `position`.
     pub(crate) fn on_persisted(&mut self, position: u64) {
-        while let Some((_, batch)) = self.shelf.on_their_way.pop_front_if(|(at, _)| *at <= position) {
-            for Written { record, then } in batch {
-                self.show(record);
-                if let Some((to, message)) = then {
-                    self.tell(to, message);
+        while let Some((_, batch)) = self.storage.pending.pop_front_if(|(at, _)| *at <= position) {
+            for PendingWrite { record, ack } in batch {
+                self.apply(record);
+                if let Some((to, message)) = ack {
+                    self.send(to, message);
                 }
             }
         }
     }
 
     /// Applies a durable record, if its version is later than the current one.
-    pub(crate) fn show(&mut self, record: Record) {
+    pub(crate) fn apply(&mut self, record: Record) {
         let Record { home, key, cell } = record;
         let held = match home == self.id {
-            true => self.shelf.registers.entry(key).or_insert(cell),
-            false => self.shelf.hints.entry((home, key)).or_insert(cell),
+            true => self.storage.registers.entry(key).or_insert(cell),
+            false => self.storage.hints.entry((home, key)).or_insert(cell),
         };
         assert!(
             held.stamp != cell.stamp || held.value == cell.value || self.options.mutant.is_some(),
@@ -139,14 +138,14 @@ impl Quorum {
 
     /// Compacts the log when most of it is obsolete.
     pub(crate) fn compact_if_due(&mut self) {
-        let live = self.shelf.registers.len() + self.shelf.hints.len();
-        if self.shelf.new.is_empty()
-            || self.shelf.records < 2 * live + self.options.compaction_threshold_records
+        let live = self.storage.registers.len() + self.storage.hints.len();
+        if self.storage.new.is_empty()
+            || self.storage.records < 2 * live + self.options.compaction_threshold_records
         {
             return;
         }
-        self.out.records = self.shelf.compacted(self.id);
+        self.out.records = self.storage.compacted(self.id);
         self.out.replace_log = true;
-        self.shelf.records = self.out.records.len();
+        self.storage.records = self.out.records.len();
     }
 }

@@ -15,7 +15,7 @@ pub struct Quorums {
 
 /// An impossible quorum configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Misfit {
+pub enum QuorumError {
     /// More replicas than nodes.
     #[error("a key cannot have n={n} replicas on {nodes} nodes; choose a smaller n, or more nodes")]
     TooManyReplicas {
@@ -29,7 +29,7 @@ pub enum Misfit {
         "{name}={needed} replicas cannot respond when a key has only n={n}; choose a smaller {name}, or a \
          greater n"
     )]
-    TooManyAnswers {
+    QuorumTooLarge {
         /// `r` or `w`.
         name: &'static str,
         /// R or W.
@@ -39,7 +39,7 @@ pub enum Misfit {
     },
     /// Hinted handoff is enabled, but every node is a replica of every key.
     #[error("hinted hand-off needs nodes that do not hold the key, and here all {0} do; choose a smaller n")]
-    NobodyToHandTo(usize),
+    NoFallbackNodes(usize),
 }
 
 impl Quorums {
@@ -78,7 +78,7 @@ impl Ring {
     }
 
     /// The preference list of `key`: all nodes in ring order, starting with its replicas.
-    fn around(&self, key: u64) -> impl Iterator<Item = NodeId> + '_ {
+    fn preference_list(&self, key: u64) -> impl Iterator<Item = NodeId> + '_ {
         let place = (key % self.nodes.len() as u64) as usize;
         self.nodes
             .iter()
@@ -90,12 +90,12 @@ impl Ring {
 
     /// The nodes that hold `key`.
     pub(crate) fn replicas(&self, key: u64) -> Vec<NodeId> {
-        self.around(key).take(self.replicas).collect()
+        self.preference_list(key).take(self.replicas).collect()
     }
 
     /// The nodes that are not replicas of `key`, in the order in which they serve as fallbacks.
     pub(crate) fn others(&self, key: u64) -> Vec<NodeId> {
-        self.around(key).skip(self.replicas).collect()
+        self.preference_list(key).skip(self.replicas).collect()
     }
 }
 
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn some_nodes_may_be_gone_and_every_key_is_served() {
+    fn nodes_needed_to_serve_every_key() {
         let quorums = Quorums { n: 3, r: 2, w: 3 };
         assert_eq!([2, 3].map(|needed| quorums.nodes_for(needed, 5)), [4, 5]);
     }

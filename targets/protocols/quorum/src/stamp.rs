@@ -18,20 +18,20 @@ pub struct Stamp {
 
 /// Clients see a version as one integer, whose low digits are the node and its incarnation: 60030001 is counter 6, node
 /// 3, incarnation 1.
-const LIVES: u64 = 10_000;
+const INCARNATIONS: u64 = 10_000;
 const NODES: u64 = 1_000;
 
 impl Stamp {
     /// The version that clients see. It preserves the order of stamps.
     #[must_use]
     pub fn version(self) -> Version {
-        let writer = u64::from(self.node.0) * LIVES + self.life.0;
-        Version(self.counter * NODES * LIVES + writer)
+        let writer = u64::from(self.node.0) * INCARNATIONS + self.life.0;
+        Version(self.counter * NODES * INCARNATIONS + writer)
     }
 
     /// Whether this node ID and incarnation fit in that integer.
-    pub(crate) fn has_room(node: NodeId, life: Incarnation) -> bool {
-        u64::from(node.0) < NODES && life.0 < LIVES
+    pub(crate) fn fits_in_version(node: NodeId, life: Incarnation) -> bool {
+        u64::from(node.0) < NODES && life.0 < INCARNATIONS
     }
 }
 
@@ -71,7 +71,7 @@ mod tests {
                 node: if node { a.node } else { b.node },
                 ..b
             };
-            prop_assert!(Stamp::has_room(a.node, a.life));
+            prop_assert!(Stamp::fits_in_version(a.node, a.life));
             prop_assert_eq!(a.version().cmp(&b.version()), a.cmp(&b));
         }
     }

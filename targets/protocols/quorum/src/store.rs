@@ -7,7 +7,7 @@ use splitbrain_consensus::{Effect, Incarnation, NodeId, Ready, Refusal, RequestI
 use crate::coordinator::Request;
 use crate::message::{Message, Record};
 use crate::options::Options;
-use crate::replica::Shelf;
+use crate::replica::Storage;
 use crate::ring::{Quorums, Ring};
 use crate::{Mutant, Stamp};
 
@@ -24,22 +24,22 @@ pub struct Quorum {
     pub(crate) next_sweep: Time,
 
     /// The replica's storage.
-    pub(crate) shelf: Shelf,
+    pub(crate) storage: Storage,
     /// The pending requests of local clients, by request number.
     pub(crate) requests: BTreeMap<u64, Request>,
     /// The last counter that this incarnation issued for each key. The next query phase may miss that write, and must
     /// not reuse its counter.
-    pub(crate) drawn: BTreeMap<u64, u64>,
+    pub(crate) last_counter: BTreeMap<u64, u64>,
 
     /// Messages to this node itself, which is also a replica.
-    to_itself: VecDeque<Message>,
+    loopback: VecDeque<Message>,
     pub(crate) out: Ready<Message, Record>,
 }
 
 impl Quorum {
     pub(crate) fn restore(setup: Setup<Options>, records: Vec<Record>, now: Time) -> Self {
         assert!(
-            Stamp::has_room(setup.id, setup.incarnation),
+            Stamp::fits_in_version(setup.id, setup.incarnation),
             "versions have no room for this node, or for so many starts of it"
         );
         let nodes = setup.members.len();
@@ -50,7 +50,7 @@ impl Quorum {
         }
         let quorums = options
             .quorums(nodes)
-            .unwrap_or_else(|misfit| panic!("quorums are checked before a node starts: {misfit}"));
+            .unwrap_or_else(|error| panic!("quorums are checked before a node starts: {error}"));
         let mut store = Self {
             id: setup.id,
             incarnation: setup.incarnation,
@@ -59,10 +59,10 @@ impl Quorum {
             options,
             quorums,
             now,
-            shelf: Shelf::default(),
+            storage: Storage::default(),
             requests: BTreeMap::new(),
-            drawn: BTreeMap::new(),
-            to_itself: VecDeque::new(),
+            last_counter: BTreeMap::new(),
+            loopback: VecDeque::new(),
             out: Ready::empty(0),
         };
         store.replay(records);
@@ -74,9 +74,9 @@ impl Quorum {
     }
 
     /// Sends a message. Messages to this node are handled when output is next collected.
-    pub(crate) fn tell(&mut self, to: NodeId, message: Message) {
+    pub(crate) fn send(&mut self, to: NodeId, message: Message) {
         match to == self.id {
-            true => self.to_itself.push_back(message),
+            true => self.loopback.push_back(message),
             false => self.out.messages.push((to, message)),
         }
     }
@@ -89,32 +89,32 @@ impl Quorum {
         match message {
             Message::Ask { id, key, home } => {
                 let cell = self.held(home, key);
-                self.tell(from, Message::Held { id, home, cell });
+                self.send(from, Message::Held { id, home, cell });
             }
-            Message::Held { id, home, cell } => self.on_held(from, home, id, cell),
+            Message::Held { id, home, cell } => self.on_query_response(from, home, id, cell),
             Message::Store { id, key, cell, home } => {
                 let stored = Message::Stored { id, home };
-                self.keep(Record { home, key, cell }, from, stored);
+                self.persist(Record { home, key, cell }, from, stored);
             }
             Message::Stored { id, home } => self.on_stored(home, id),
             Message::HandOff { key, cell } => {
                 let (home, stamp) = (self.id, cell.stamp);
                 let handed_off = Message::HandedOff { key, stamp };
-                self.keep(Record { home, key, cell }, from, handed_off);
+                self.persist(Record { home, key, cell }, from, handed_off);
             }
-            Message::HandedOff { key, stamp } => self.shelf.forget_hint(from, key, stamp),
+            Message::HandedOff { key, stamp } => self.storage.remove_hint(from, key, stamp),
         }
     }
 
     /// Takes the buffered output.
     pub(crate) fn take_ready(&mut self) -> Ready<Message, Record> {
-        while let Some(message) = self.to_itself.pop_front() {
+        while let Some(message) = self.loopback.pop_front() {
             self.dispatch(self.id, message);
         }
         self.compact_if_due();
         if !self.out.records.is_empty() {
             self.out.position += 1;
-            self.shelf.handed_out(self.out.position);
+            self.storage.submit_batch(self.out.position);
         }
         let position = self.out.position;
         std::mem::replace(&mut self.out, Ready::empty(position))

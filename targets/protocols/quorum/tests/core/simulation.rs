@@ -30,7 +30,7 @@ struct Recorder {
     modes: Vec<ReadMode>,
     ops: Vec<u64>,
     open: Vec<(u64, Option<i64>, u64)>,
-    answered: Vec<Op>,
+    completed: Vec<Op>,
     /// A logical clock, so that no two events are simultaneous.
     now: u64,
 }
@@ -41,7 +41,7 @@ impl Recorder {
             modes: modes.to_vec(),
             ops: vec![0; THREADS],
             open: vec![(0, None, 0); THREADS],
-            answered: Vec::new(),
+            completed: Vec::new(),
             now: 0,
         }
     }
@@ -87,7 +87,7 @@ impl Clients<ReadMode> for Recorder {
             Answer::Value { value, version } => (value, version),
             other => panic!("{other:?} answers nothing that was asked"),
         };
-        self.answered.push(Op {
+        self.completed.push(Op {
             key,
             mode: written.is_none().then(|| self.mode(thread)),
             value,
@@ -101,7 +101,7 @@ impl Clients<ReadMode> for Recorder {
 
 /// Finds an `after` operation with an older version than a `before` operation that returned before it began. For a
 /// write, an equal version is a violation too.
-fn behind(before: impl Fn(&Op) -> bool, after: impl Fn(&Op) -> bool, ops: &[Op]) -> Option<Op> {
+fn find_stale(before: impl Fn(&Op) -> bool, after: impl Fn(&Op) -> bool, ops: &[Op]) -> Option<Op> {
     let mut returned: Vec<&Op> = ops.iter().filter(|op| before(op)).collect();
     let mut begun: Vec<&Op> = ops.iter().filter(|op| after(op)).collect();
     returned.sort_by_key(|op| op.end);
@@ -122,7 +122,7 @@ fn behind(before: impl Fn(&Op) -> bool, after: impl Fn(&Op) -> bool, ops: &[Op])
 }
 
 /// The first consistency violation in the history, if any.
-fn broken(ops: &[Op], waro: bool) -> Option<String> {
+fn violation(ops: &[Op], waro: bool) -> Option<String> {
     let mut values = BTreeMap::new();
     for op in ops {
         if *values.entry((op.key, op.version)).or_insert(op.value) != op.value {
@@ -134,12 +134,12 @@ fn broken(ops: &[Op], waro: bool) -> Option<String> {
     let atomic = |op: &Op| is_write(op) || is(ReadMode::Atomic)(op);
     let regular = |op: &Op| is_write(op) || is(ReadMode::Quorum)(op) || waro && is(ReadMode::One)(op);
     let checks = [
-        ("atomic", behind(atomic, atomic, ops)),
-        ("regular", behind(is_write, regular, ops)),
+        ("atomic", find_stale(atomic, atomic, ops)),
+        ("regular", find_stale(is_write, regular, ops)),
     ];
     let nodes = (1..=5).map(NodeId).map(|node| {
         let local = move |op: &Op| (is_write(op) || is(ReadMode::One)(op)) && op.served_by == node;
-        ("monotonic-per-node", behind(local, local, ops))
+        ("monotonic-per-node", find_stale(local, local, ops))
     });
     let mut checks = checks.into_iter().chain(nodes);
     checks.find_map(|(claim, found)| Some(format!("not {claim}: {:?}", found?)))
@@ -161,8 +161,8 @@ where
     let outcome = simulate::<P, _, _>(seed, &config, options, &Registers::new(), &mut clients);
     let failure = outcome.failure.map(|failure| format!("{failure:?}"));
     (
-        failure.or_else(|| broken(&clients.answered, is_waro)),
-        clients.answered.len(),
+        failure.or_else(|| violation(&clients.completed, is_waro)),
+        clients.completed.len(),
     )
 }
 
@@ -187,25 +187,22 @@ fn clean_stores_keep_what_each_read_mode_claims() {
     let mut answers = 0;
     for seed in 0..cases(12) {
         let nodes = if seed % 3 == 0 { 3 } else { 5 };
-        let (found, answered) = run::<Quorum>(seed, nodes, options(seed, None), &MODES);
+        let (found, completed) = run::<Quorum>(seed, nodes, options(seed, None), &MODES);
         assert_eq!(found, None, "seed {seed}");
-        answers += answered as u64;
+        answers += completed as u64;
         let waro = Options {
             repeat_after_us: 50_000,
             ..Options::write_all_read_one()
         };
-        let (found, answered) = run::<Waro>(seed, nodes, waro, &[ReadMode::One]);
+        let (found, completed) = run::<Waro>(seed, nodes, waro, &[ReadMode::One]);
         assert_eq!(found, None, "waro, seed {seed}");
-        answers += answered as u64;
+        answers += completed as u64;
     }
-    assert!(
-        answers > 660 * cases(12),
-        "the seeds tested little: {answers} answers"
-    );
+    assert!(answers > 660 * cases(12), "only {answers} responses");
 }
 
 #[test]
-fn every_planted_bug_is_caught() {
+fn every_mutant_is_detected() {
     let pinned = [
         (Mutant::AckBeforeQuorum, 0),
         (Mutant::VersionWithoutAsking, 0),
@@ -225,7 +222,7 @@ fn every_planted_bug_is_caught() {
 
 /// Hinted handoff trades consistency for availability, but must not lose a write permanently or stop serving.
 #[test]
-fn hinted_hand_off_serves_everybody_again() {
+fn hinted_hand_off_recovers() {
     for seed in 0..cases(8) {
         let sloppy = Options {
             hinted_hand_off: true,
