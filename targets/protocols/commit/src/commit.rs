@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, VecDeque};
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Ready, Refusal, RequestId, Time};
 use splitbrain_service::Answer;
 
-use crate::coordinator::{Asked, Open, Untold};
+use crate::coordinator::{Coordination, Request, UnacknowledgedCommit};
 use crate::locks::Locks;
 use crate::message::{Message, Record, TxnId};
 use crate::mutants::Mutant;
 use crate::options::Options;
-use crate::participant::{Ended, Taken};
+use crate::participant::{Ended, Participation};
 use crate::store::Store;
 
 /// A node that runs two-phase or three-phase commit, according to `PHASES`.
@@ -24,11 +24,11 @@ pub struct AtomicCommit<const PHASES: u8> {
     pub(crate) now: Time,
 
     /// Local clients' requests that aborted on a lock conflict, with their retry times.
-    pub(crate) later: Vec<(Time, Asked)>,
+    pub(crate) retries: Vec<(Time, Request)>,
     /// The transactions that this node coordinates and has not decided.
-    pub(crate) open: BTreeMap<TxnId, Open>,
+    pub(crate) coordinating: BTreeMap<TxnId, Coordination>,
     /// The commit decisions that some participant has not acknowledged.
-    pub(crate) untold: BTreeMap<TxnId, Untold>,
+    pub(crate) unacknowledged: BTreeMap<TxnId, UnacknowledgedCommit>,
     /// The sequence number of the last transaction that this node began.
     pub(crate) seq: u64,
     /// The Lamport clock that timestamps transactions for wait-die.
@@ -37,7 +37,7 @@ pub struct AtomicCommit<const PHASES: u8> {
     pub(crate) store: Store,
     pub(crate) locks: Locks,
     /// The transactions in which this node participates and whose outcome it does not know.
-    pub(crate) taken: BTreeMap<TxnId, Taken>,
+    pub(crate) participating: BTreeMap<TxnId, Participation>,
     /// The outcomes of finished transactions, kept while another node may ask for them. Those that were unfinished when
     /// their coordinator crashed are kept forever.
     pub(crate) ended: BTreeMap<TxnId, Ended>,
@@ -47,7 +47,7 @@ pub struct AtomicCommit<const PHASES: u8> {
     /// The queue of local tasks.
     pub(crate) tasks: VecDeque<Task>,
     /// Tasks deferred until a log position is durable.
-    pub(crate) held: VecDeque<(u64, Task)>,
+    pub(crate) deferred: VecDeque<(u64, Task)>,
     pub(crate) persisted: u64,
     pub(crate) records_since_checkpoint: u64,
     pub(crate) out: Ready<Message, Record>,
@@ -89,32 +89,32 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
     /// Sends a message once all records written so far are durable.
     pub(crate) fn send_after(&mut self, to: NodeId, message: Message) {
         match to == self.id {
-            true => self.after_disk(Task::Receive(message)),
+            true => self.after_sync(Task::Receive(message)),
             false => self.out.messages_after.push((to, message)),
         }
     }
 
     /// Runs a task once all records written so far are durable.
-    pub(crate) fn after_disk(&mut self, task: Task) {
+    pub(crate) fn after_sync(&mut self, task: Task) {
         let position = self.out.position + u64::from(!self.out.records.is_empty());
         match position <= self.persisted {
             true => self.tasks.push_back(task),
-            false => self.held.push_back((position, task)),
+            false => self.deferred.push_back((position, task)),
         }
     }
 
     /// Runs the queued tasks until none is left.
-    pub(crate) fn settle(&mut self) {
+    pub(crate) fn run_tasks(&mut self) {
         while let Some(task) = self.tasks.pop_front() {
             match task {
-                Task::Receive(message) => self.take(self.id, message),
+                Task::Receive(message) => self.dispatch(self.id, message),
                 Task::Announce(id) => self.announce(id),
                 Task::TryLocks(id) => self.try_locks(id),
             }
         }
     }
 
-    pub(crate) fn take(&mut self, from: NodeId, message: Message) {
+    pub(crate) fn dispatch(&mut self, from: NodeId, message: Message) {
         match message {
             Message::Prepare(prepare) => self.on_prepare(prepare),
             Message::Vote { id, vote } => self.on_vote(from, id, vote),
@@ -123,8 +123,8 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             Message::Commit { id } => self.on_commit(from, id),
             Message::Committed { id } => self.on_committed(from, id),
             Message::Abort { id } => self.on_abort(id),
-            Message::Ask { id } => self.on_ask(from, id),
-            Message::Told { id, standing } => self.on_told(from, id, standing),
+            Message::Ask { id } => self.on_decision_request(from, id),
+            Message::Told { id, standing } => self.on_decision_response(from, id, standing),
         }
     }
 

@@ -17,9 +17,9 @@ const DOUBLINGS_MAX: u32 = 5;
 
 /// A client request, which may take several attempts.
 #[derive(Clone, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct Request {
     pub(crate) id: RequestId,
-    pub(crate) whole: Part,
+    pub(crate) transaction: Part,
     pub(crate) has_locks: bool,
     /// The deadline for collecting the votes.
     pub(crate) until: Time,
@@ -30,27 +30,27 @@ pub(crate) struct Asked {
 
 /// The coordinator's state for an undecided transaction.
 #[derive(Debug)]
-pub(crate) struct Open {
+pub(crate) struct Coordination {
     participants: Vec<NodeId>,
     /// The response to send on commit, set once all votes are in. It is `None` if a participant has taken over from a
     /// failed coordinator.
-    client: Option<Client>,
+    response: Option<Response>,
     phase: Phase,
     /// When to retransmit unanswered messages.
-    repeat_at: Time,
+    retransmit_at: Time,
 }
 
 #[derive(Debug)]
 enum Phase {
     /// Waiting for votes.
     Voting {
-        asked: Asked,
+        request: Request,
         parts: BTreeMap<NodeId, Part>,
         answers: BTreeMap<NodeId, Answer>,
     },
     /// All participants voted yes, and some have not acknowledged the pre-commit. Only in 3PC.
     PreCommitting {
-        silent: BTreeSet<NodeId>,
+        pending: BTreeSet<NodeId>,
         /// When unresponsive participants are presumed to have failed.
         until: Time,
     },
@@ -60,7 +60,7 @@ enum Phase {
 
 /// A pending response to a client.
 #[derive(Debug)]
-struct Client {
+struct Response {
     request: RequestId,
     answer: Answer,
     served_by: NodeId,
@@ -68,17 +68,17 @@ struct Client {
 
 /// A commit decision that not all participants have acknowledged.
 #[derive(Debug)]
-pub(crate) struct Untold {
-    pub(crate) silent: BTreeSet<NodeId>,
-    pub(crate) repeat_at: Time,
+pub(crate) struct UnacknowledgedCommit {
+    pub(crate) pending: BTreeSet<NodeId>,
+    pub(crate) retransmit_at: Time,
 }
 
 impl<const PHASES: u8> AtomicCommit<PHASES> {
     /// Starts a transaction for a local client.
-    pub(crate) fn ask_for(&mut self, id: RequestId, whole: Part, has_locks: bool) {
-        self.begin(Asked {
+    pub(crate) fn submit(&mut self, id: RequestId, transaction: Part, has_locks: bool) {
+        self.begin(Request {
             id,
-            whole,
+            transaction,
             has_locks,
             until: self.now.plus_micros(self.options.patience_us),
             age: None,
@@ -87,28 +87,28 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
     }
 
     /// Begins an attempt at a transaction.
-    fn begin(&mut self, mut asked: Asked) {
-        let parts = asked.whole.by_home(&self.members);
+    fn begin(&mut self, mut request: Request) {
+        let parts = request.transaction.by_home(&self.members);
         if parts.is_empty() {
-            return self.answer(asked.id, &Answer::Steps(Vec::new()), self.id);
+            return self.answer(request.id, &Answer::Steps(Vec::new()), self.id);
         }
         self.seq += 1;
         self.time += 1;
         let id = self.own(self.seq);
         let (time, first) = (self.time, id);
-        asked.age.get_or_insert(Age { time, first });
-        let open = Open {
+        request.age.get_or_insert(Age { time, first });
+        let txn = Coordination {
             participants: parts.keys().copied().collect(),
-            client: None,
+            response: None,
             phase: Phase::Voting {
-                asked,
+                request,
                 parts,
                 answers: BTreeMap::new(),
             },
-            repeat_at: self.now,
+            retransmit_at: self.now,
         };
-        self.open.insert(id, open);
-        self.repeat(id);
+        self.coordinating.insert(id, txn);
+        self.retransmit(id);
     }
 
     fn own(&self, seq: u64) -> TxnId {
@@ -120,38 +120,39 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
     }
 
     /// Sends the current phase's message to the participants that have not responded.
-    fn repeat(&mut self, id: TxnId) {
+    fn retransmit(&mut self, id: TxnId) {
         let next = self.own(self.seq + 1);
-        let open = before(&self.open, next).next().map(|(id, _)| *id);
-        let untold = before(&self.untold, next).next().map(|(id, _)| *id);
-        let ended_before = open.into_iter().chain(untold).min().unwrap_or(next);
-        let repeat_at = self.now.plus_micros(self.options.repeat_after_us);
-        let Some(open) = self.open.get_mut(&id) else {
+        let undecided = before(&self.coordinating, next).next().map(|(id, _)| *id);
+        let decision = before(&self.unacknowledged, next).next().map(|(id, _)| *id);
+        let ended_before = undecided.into_iter().chain(decision).min().unwrap_or(next);
+        let retransmit_at = self.now.plus_micros(self.options.repeat_after_us);
+        let Some(txn) = self.coordinating.get_mut(&id) else {
             return;
         };
-        open.repeat_at = repeat_at;
-        let messages: Vec<(NodeId, Message)> = match &open.phase {
+        txn.retransmit_at = retransmit_at;
+        let messages: Vec<(NodeId, Message)> = match &txn.phase {
             Phase::Voting {
-                asked,
+                request,
                 parts,
                 answers,
             } => {
                 let missing = parts.iter().filter(|(home, _)| !answers.contains_key(home));
                 let prepare = |part: &Part| Prepare {
                     id,
-                    age: asked.age.unwrap_or(Age { time: 0, first: id }),
+                    age: request.age.unwrap_or(Age { time: 0, first: id }),
                     ended_before,
-                    participants: open.participants.clone(),
+                    participants: txn.participants.clone(),
                     part: part.clone(),
-                    has_locks: asked.has_locks,
+                    has_locks: request.has_locks,
                 };
                 missing
                     .map(|(home, part)| (*home, Message::Prepare(prepare(part))))
                     .collect()
             }
-            Phase::PreCommitting { silent, .. } => {
-                silent.iter().map(|to| (*to, Message::PreCommit { id })).collect()
-            }
+            Phase::PreCommitting { pending, .. } => pending
+                .iter()
+                .map(|to| (*to, Message::PreCommit { id }))
+                .collect(),
             Phase::Committing => Vec::new(),
         };
         for (to, message) in messages {
@@ -161,10 +162,10 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
 
     pub(crate) fn on_vote(&mut self, from: NodeId, id: TxnId, vote: Vote) {
         let counts_only = self.is(Mutant::CommitDespiteNo);
-        let Some(Open {
+        let Some(Coordination {
             phase: Phase::Voting { parts, answers, .. },
             ..
-        }) = self.open.get_mut(&id)
+        }) = self.coordinating.get_mut(&id)
         else {
             return;
         };
@@ -178,117 +179,117 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             Vote::Yes(answer) => {
                 answers.insert(from, answer);
                 if answers.len() == parts.len() {
-                    self.all_said_yes(id);
+                    self.on_all_votes(id);
                 }
             }
             Vote::No(answer) => {
-                if let Some(asked) = self.abort(id, Some(from)) {
-                    self.answer(asked.id, &answer, from);
+                if let Some(request) = self.abort(id, Some(from)) {
+                    self.answer(request.id, &answer, from);
                 }
             }
             Vote::Busy => {
-                if let Some(asked) = self.abort(id, Some(from)) {
-                    self.try_later(asked);
+                if let Some(request) = self.abort(id, Some(from)) {
+                    self.schedule_retry(request);
                 }
             }
         }
     }
 
     /// Aborts a transaction in the voting phase, when no participant can have committed it. Notifies all participants
-    /// except `knows`.
-    fn abort(&mut self, id: TxnId, knows: Option<NodeId>) -> Option<Asked> {
-        let Open {
+    /// except `voter`.
+    fn abort(&mut self, id: TxnId, voter: Option<NodeId>) -> Option<Request> {
+        let Coordination {
             participants, phase, ..
-        } = self.open.remove(&id)?;
-        let Phase::Voting { asked, .. } = phase else {
+        } = self.coordinating.remove(&id)?;
+        let Phase::Voting { request, .. } = phase else {
             return None;
         };
-        if asked.has_locks {
-            let others = participants.into_iter().filter(|node| Some(*node) != knows);
+        if request.has_locks {
+            let others = participants.into_iter().filter(|node| Some(*node) != voter);
             self.send_all(others, &Message::Abort { id });
         }
-        Some(asked)
+        Some(request)
     }
 
-    fn try_later(&mut self, mut asked: Asked) {
-        let wait_us = self.options.retry_after_us << asked.attempts.min(DOUBLINGS_MAX);
-        asked.attempts += 1;
+    fn schedule_retry(&mut self, mut request: Request) {
+        let wait_us = self.options.retry_after_us << request.attempts.min(DOUBLINGS_MAX);
+        request.attempts += 1;
         let at = self.now.plus_micros(wait_us);
-        match at < asked.until {
-            true => self.later.push((at, asked)),
-            false => self.refuse(asked.id, Refusal::Unavailable),
+        match at < request.until {
+            true => self.retries.push((at, request)),
+            false => self.refuse(request.id, Refusal::Unavailable),
         }
     }
 
-    fn all_said_yes(&mut self, id: TxnId) {
-        let Some(Open {
+    fn on_all_votes(&mut self, id: TxnId) {
+        let Some(Coordination {
             participants, phase, ..
-        }) = self.open.remove(&id)
+        }) = self.coordinating.remove(&id)
         else {
             return;
         };
-        let Phase::Voting { asked, answers, .. } = phase else {
+        let Phase::Voting { request, answers, .. } = phase else {
             return;
         };
-        let client = Client {
-            request: asked.id,
-            answer: asked.whole.answer(&self.members, answers),
+        let response = Response {
+            request: request.id,
+            answer: request.transaction.answer(&self.members, answers),
             served_by: match participants[..] {
                 // A single participant served the read.
-                [only] if asked.whole.is_read() => only,
+                [only] if request.transaction.is_read() => only,
                 _ => self.id,
             },
         };
-        if !asked.whole.is_read() {
-            return self.all_are_for_it(id, participants, Some(client));
+        if !request.transaction.is_read() {
+            return self.begin_commit(id, participants, Some(response));
         }
         // A read-only transaction has nothing to redo, so its outcome is irrelevant. An abort releases the locks and
         // needs no logging. A sole participant has already released them.
-        if asked.has_locks && participants.len() > 1 {
+        if request.has_locks && participants.len() > 1 {
             self.send_all(participants, &Message::Abort { id });
         }
-        self.reply(&client);
+        self.reply(&response);
     }
 
-    fn reply(&mut self, client: &Client) {
-        self.answer(client.request, &client.answer, client.served_by);
+    fn reply(&mut self, response: &Response) {
+        self.answer(response.request, &response.answer, response.served_by);
     }
 
     /// Continues after unanimous yes votes: sends the pre-commit in 3PC, and decides in 2PC.
-    fn all_are_for_it(&mut self, id: TxnId, participants: Vec<NodeId>, client: Option<Client>) {
+    fn begin_commit(&mut self, id: TxnId, participants: Vec<NodeId>, response: Option<Response>) {
         let phase = match Self::HAS_PRE_COMMIT {
             true => Phase::PreCommitting {
-                silent: participants.iter().copied().collect(),
+                pending: participants.iter().copied().collect(),
                 until: self.now.plus_micros(self.options.silence_us),
             },
             false => Phase::Committing,
         };
-        let open = Open {
+        let txn = Coordination {
             participants,
-            client,
+            response,
             phase,
-            repeat_at: self.now,
+            retransmit_at: self.now,
         };
-        self.open.insert(id, open);
+        self.coordinating.insert(id, txn);
         match Self::HAS_PRE_COMMIT {
-            true => self.repeat(id),
+            true => self.retransmit(id),
             false => self.decide(id),
         }
     }
 
     /// Takes over from a failed coordinator, for a transaction that some participant has pre-committed.
     pub(crate) fn take_over(&mut self, id: TxnId, participants: Vec<NodeId>) {
-        self.all_are_for_it(id, participants, None);
+        self.begin_commit(id, participants, None);
     }
 
     pub(crate) fn on_pre_committed(&mut self, from: NodeId, id: TxnId) {
-        if let Some(Open {
-            phase: Phase::PreCommitting { silent, .. },
+        if let Some(Coordination {
+            phase: Phase::PreCommitting { pending, .. },
             ..
-        }) = self.open.get_mut(&id)
+        }) = self.coordinating.get_mut(&id)
         {
-            silent.remove(&from);
-            if silent.is_empty() {
+            pending.remove(&from);
+            if pending.is_empty() {
                 self.decide(id);
             }
         }
@@ -296,102 +297,109 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
 
     /// Handles a report that the transaction was aborted during pre-commit. Its outcome at other participants is
     /// unknown.
-    pub(crate) fn give_in(&mut self, id: TxnId) {
-        let may_give_in = |open: &Open| matches!(open.phase, Phase::PreCommitting { .. });
-        if !self.open.get(&id).is_some_and(may_give_in) {
+    pub(crate) fn on_aborted_elsewhere(&mut self, id: TxnId) {
+        let is_pre_committing = |txn: &Coordination| matches!(txn.phase, Phase::PreCommitting { .. });
+        if !self.coordinating.get(&id).is_some_and(is_pre_committing) {
             return;
         }
-        if let Some(open) = self.open.remove(&id) {
-            self.send_all(open.participants, &Message::Abort { id });
-            if let Some(client) = open.client {
-                self.refuse(client.request, Refusal::Unknown);
+        if let Some(txn) = self.coordinating.remove(&id) {
+            self.send_all(txn.participants, &Message::Abort { id });
+            if let Some(response) = txn.response {
+                self.refuse(response.request, Refusal::Unknown);
             }
         }
     }
 
     /// Decides to commit. The commit point is when the decision record becomes durable.
     fn decide(&mut self, id: TxnId) {
-        let answers_at_once = self.is(Mutant::AnswerBeforeDecision);
-        let Some(open) = self.open.get_mut(&id) else {
+        let responds_early = self.is(Mutant::AnswerBeforeDecision);
+        let Some(txn) = self.coordinating.get_mut(&id) else {
             return;
         };
-        open.phase = Phase::Committing;
-        let participants = open.participants.clone();
-        if answers_at_once && let Some(client) = open.client.take() {
-            self.reply(&client);
+        txn.phase = Phase::Committing;
+        let participants = txn.participants.clone();
+        if responds_early && let Some(response) = txn.response.take() {
+            self.reply(&response);
         }
         self.write(Record::Decided { id, participants }, true);
-        self.after_disk(Task::Announce(id));
+        self.after_sync(Task::Announce(id));
     }
 
     /// Announces a durable commit decision to the client and the participants.
     pub(crate) fn announce(&mut self, id: TxnId) {
-        let Some(open) = self.open.remove(&id) else { return };
-        if let Some(client) = open.client {
-            self.reply(&client);
-        }
-        let untold = Untold {
-            silent: open.participants.iter().copied().collect(),
-            repeat_at: self.now.plus_micros(self.options.repeat_after_us),
+        let Some(txn) = self.coordinating.remove(&id) else {
+            return;
         };
-        self.untold.insert(id, untold);
-        self.send_all(open.participants, &Message::Commit { id });
+        if let Some(response) = txn.response {
+            self.reply(&response);
+        }
+        let decision = UnacknowledgedCommit {
+            pending: txn.participants.iter().copied().collect(),
+            retransmit_at: self.now.plus_micros(self.options.repeat_after_us),
+        };
+        self.unacknowledged.insert(id, decision);
+        self.send_all(txn.participants, &Message::Commit { id });
     }
 
     pub(crate) fn on_committed(&mut self, from: NodeId, id: TxnId) {
-        let Some(untold) = self.untold.get_mut(&id) else {
+        let Some(decision) = self.unacknowledged.get_mut(&id) else {
             return;
         };
-        untold.silent.remove(&from);
-        if untold.silent.is_empty() {
-            self.untold.remove(&id);
+        decision.pending.remove(&from);
+        if decision.pending.is_empty() {
+            self.unacknowledged.remove(&id);
             self.write(Record::Acknowledged(id), false);
         }
     }
 
     /// The decision records that a checkpoint must retain, whether durable or pending.
     pub(crate) fn decisions(&self) -> impl Iterator<Item = Record> {
-        let decided = self.open.iter().filter_map(|(id, open)| match open.phase {
-            Phase::Committing => Some((*id, open.participants.clone())),
+        let decided = self.coordinating.iter().filter_map(|(id, txn)| match txn.phase {
+            Phase::Committing => Some((*id, txn.participants.clone())),
             _ => None,
         });
-        let untold = self.untold.iter();
-        let untold = untold.map(|(id, untold)| (*id, untold.silent.iter().copied().collect()));
+        let decision = self.unacknowledged.iter();
+        let decision = decision.map(|(id, decision)| (*id, decision.pending.iter().copied().collect()));
         decided
-            .chain(untold)
+            .chain(decision)
             .map(|(id, participants)| Record::Decided { id, participants })
     }
 
     /// Runs the coordinator's timers.
     pub(crate) fn coordinate(&mut self) {
         let now = self.now;
-        let due = self.later.extract_if(.., |(at, _)| *at <= now);
-        for (_, asked) in due.collect::<Vec<_>>() {
-            self.begin(asked);
+        let due = self.retries.extract_if(.., |(at, _)| *at <= now);
+        for (_, request) in due.collect::<Vec<_>>() {
+            self.begin(request);
         }
-        let is_due = |open: &Open| open.deadline().is_some_and(|at| at <= now);
-        let due = self.open.iter().filter(|(_, open)| is_due(open));
+        let is_due = |txn: &Coordination| txn.deadline().is_some_and(|at| at <= now);
+        let due = self.coordinating.iter().filter(|(_, txn)| is_due(txn));
         for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
-            match &self.open[&id].phase {
-                Phase::Voting { asked, .. } if asked.until <= now => {
-                    if let Some(asked) = self.abort(id, None) {
-                        self.refuse(asked.id, Refusal::Unavailable);
+            match &self.coordinating[&id].phase {
+                Phase::Voting { request, .. } if request.until <= now => {
+                    if let Some(request) = self.abort(id, None) {
+                        self.refuse(request.id, Refusal::Unavailable);
                     }
                 }
                 // 3PC presumes that an unresponsive participant has failed. It will ask for the decision when it
                 // recovers.
                 Phase::PreCommitting { until, .. } if *until <= now => self.decide(id),
-                _ => self.repeat(id),
+                _ => self.retransmit(id),
             }
         }
         let mut messages = Vec::new();
-        for (id, untold) in self
-            .untold
+        for (id, decision) in self
+            .unacknowledged
             .iter_mut()
-            .filter(|(_, untold)| untold.repeat_at <= now)
+            .filter(|(_, decision)| decision.retransmit_at <= now)
         {
-            untold.repeat_at = now.plus_micros(self.options.repeat_after_us);
-            messages.extend(untold.silent.iter().map(|to| (*to, Message::Commit { id: *id })));
+            decision.retransmit_at = now.plus_micros(self.options.repeat_after_us);
+            messages.extend(
+                decision
+                    .pending
+                    .iter()
+                    .map(|to| (*to, Message::Commit { id: *id })),
+            );
         }
         for (to, message) in messages {
             self.send(to, message);
@@ -399,19 +407,22 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
     }
 
     /// The next deadline of [`Self::coordinate`].
-    pub(crate) fn coordinates_next(&self) -> Option<Time> {
-        let later = self.later.iter().map(|(at, _)| *at);
-        let open = self.open.values().filter_map(Open::deadline);
-        let untold = self.untold.values().map(|untold| untold.repeat_at);
-        later.chain(open).chain(untold).min()
+    pub(crate) fn coordinator_deadline(&self) -> Option<Time> {
+        let retries = self.retries.iter().map(|(at, _)| *at);
+        let txn = self.coordinating.values().filter_map(Coordination::deadline);
+        let decision = self
+            .unacknowledged
+            .values()
+            .map(|decision| decision.retransmit_at);
+        retries.chain(txn).chain(decision).min()
     }
 }
 
-impl Open {
+impl Coordination {
     fn deadline(&self) -> Option<Time> {
         match &self.phase {
-            Phase::Voting { asked, .. } => Some(asked.until.min(self.repeat_at)),
-            Phase::PreCommitting { until, .. } => Some((*until).min(self.repeat_at)),
+            Phase::Voting { request, .. } => Some(request.until.min(self.retransmit_at)),
+            Phase::PreCommitting { until, .. } => Some((*until).min(self.retransmit_at)),
             Phase::Committing => None,
         }
     }

@@ -7,23 +7,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::message::TxnId;
-use crate::part::{Item, Wants};
+use crate::part::{Item, LockSet};
 
 /// The lock table.
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
     /// The transactions that hold or await each item, in arrival order.
-    lines: BTreeMap<Item, Vec<TxnId>>,
-    wants: BTreeMap<TxnId, Wants>,
+    queues: BTreeMap<Item, Vec<TxnId>>,
+    lock_sets: BTreeMap<TxnId, LockSet>,
 }
 
 impl Locks {
     /// Enqueues a transaction's lock requests.
-    pub(crate) fn join(&mut self, id: TxnId, wants: Wants) {
-        for item in wants.keys() {
-            self.lines.entry(item.clone()).or_default().push(id);
+    pub(crate) fn enqueue(&mut self, id: TxnId, lock_set: LockSet) {
+        for item in lock_set.keys() {
+            self.queues.entry(item.clone()).or_default().push(id);
         }
-        self.wants.insert(id, wants);
+        self.lock_sets.insert(id, lock_set);
     }
 
     /// Whether the transaction holds all its locks.
@@ -42,27 +42,33 @@ impl Locks {
 
     /// The transactions with conflicting requests ahead of it in a queue.
     fn blockers(&self, id: TxnId) -> impl Iterator<Item = TxnId> {
-        let wants = self.wants.get(&id).into_iter().flatten();
-        wants.flat_map(move |(item, alone)| {
-            let line = self.lines[item].iter().take_while(move |other| **other != id);
-            let shares = move |other: &&TxnId| !alone && !self.wants[*other][item];
-            line.filter(move |other| !shares(other)).copied()
+        let lock_set = self.lock_sets.get(&id).into_iter().flatten();
+        lock_set.flat_map(move |(item, exclusive)| {
+            let queue = self.queues[item].iter().take_while(move |other| **other != id);
+            let shares = move |other: &&TxnId| !exclusive && !self.lock_sets[*other][item];
+            queue.filter(move |other| !shares(other)).copied()
         })
     }
 
     /// Releases the transaction's locks and requests, if any. Returns the transactions that were queued behind it.
-    pub(crate) fn leave(&mut self, id: TxnId) -> Vec<TxnId> {
+    pub(crate) fn release(&mut self, id: TxnId) -> Vec<TxnId> {
         let mut behind = Vec::new();
-        for item in self.wants.remove(&id).into_iter().flatten().map(|(item, _)| item) {
-            let Some(line) = self.lines.get_mut(&item) else {
+        for item in self
+            .lock_sets
+            .remove(&id)
+            .into_iter()
+            .flatten()
+            .map(|(item, _)| item)
+        {
+            let Some(queue) = self.queues.get_mut(&item) else {
                 continue;
             };
-            if let Some(place) = line.iter().position(|other| *other == id) {
-                line.remove(place);
-                behind.extend_from_slice(&line[place..]);
+            if let Some(position) = queue.iter().position(|other| *other == id) {
+                queue.remove(position);
+                behind.extend_from_slice(&queue[position..]);
             }
-            if line.is_empty() {
-                self.lines.remove(&item);
+            if queue.is_empty() {
+                self.queues.remove(&item);
             }
         }
         behind
@@ -83,39 +89,39 @@ mod tests {
         }
     }
 
-    fn wants(items: &[(u64, bool)]) -> Wants {
-        let want = |(key, alone): &(u64, bool)| (Item::Register(*key), *alone);
+    fn lock_set(items: &[(u64, bool)]) -> LockSet {
+        let want = |(key, exclusive): &(u64, bool)| (Item::Register(*key), *exclusive);
         items.iter().map(want).collect()
     }
 
     #[test]
     fn readers_share_and_a_writer_waits_for_its_turn() {
         let mut locks = Locks::default();
-        locks.join(txn(1), wants(&[(7, false)]));
-        locks.join(txn(2), wants(&[(7, false)]));
-        locks.join(txn(3), wants(&[(7, true)]));
-        locks.join(txn(4), wants(&[(7, false)]));
+        locks.enqueue(txn(1), lock_set(&[(7, false)]));
+        locks.enqueue(txn(2), lock_set(&[(7, false)]));
+        locks.enqueue(txn(3), lock_set(&[(7, true)]));
+        locks.enqueue(txn(4), lock_set(&[(7, false)]));
         let has = |locks: &Locks| [1, 2, 3, 4].map(|seq| locks.has_all(txn(seq)));
         assert_eq!(
             has(&locks),
             [true, true, false, false],
             "nobody overtakes the writer"
         );
-        locks.leave(txn(1));
-        assert_eq!(locks.leave(txn(2)), [txn(3), txn(4)]);
+        locks.release(txn(1));
+        assert_eq!(locks.release(txn(2)), [txn(3), txn(4)]);
         assert!(locks.has_all(txn(3)) && !locks.has_all(txn(4)));
-        locks.leave(txn(3));
+        locks.release(txn(3));
         assert!(locks.has_all(txn(4)));
-        locks.leave(txn(4));
-        assert!(locks.lines.is_empty() && locks.wants.is_empty());
+        locks.release(txn(4));
+        assert!(locks.queues.is_empty() && locks.lock_sets.is_empty());
     }
 
     #[test]
-    fn who_waits_through_others_is_known_to() {
+    fn waits_for_is_transitive() {
         let mut locks = Locks::default();
-        locks.join(txn(1), wants(&[(1, true)]));
-        locks.join(txn(2), wants(&[(1, true), (2, true)]));
-        locks.join(txn(3), wants(&[(2, true)]));
+        locks.enqueue(txn(1), lock_set(&[(1, true)]));
+        locks.enqueue(txn(2), lock_set(&[(1, true), (2, true)]));
+        locks.enqueue(txn(3), lock_set(&[(2, true)]));
         assert_eq!(locks.waits_for(txn(3)), [txn(1), txn(2)].into());
         assert_eq!(locks.waits_for(txn(1)), BTreeSet::new());
     }

@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, VecDeque};
 use splitbrain_consensus::{Ready, Setup, Time};
 
 use crate::AtomicCommit;
-use crate::coordinator::Untold;
+use crate::coordinator::UnacknowledgedCommit;
 use crate::locks::Locks;
 use crate::message::{Checkpoint, Prepared, Record, TxnId};
 use crate::mutants::Mutant;
 use crate::options::Options;
-use crate::participant::{Ended, Stage, Taken};
+use crate::participant::{Ended, ParticipantState, Participation};
 use crate::store::Store;
-use crate::termination::Doubt;
+use crate::termination::Termination;
 
 impl<const PHASES: u8> AtomicCommit<PHASES> {
     /// Appends a log record. A forced record is synced before any message or task that waits for it.
@@ -39,9 +39,9 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             ended_before: self.ended_before.values().copied().collect(),
             ended: ended.map(|(id, ended)| (*id, ended.is_committed)).collect(),
         })];
-        for (id, taken) in self.taken.iter().filter(|(_, taken)| taken.has_voted()) {
-            records.push(Record::Prepared(taken.prepared(*id)));
-            if taken.stage == Stage::PreCommitted {
+        for (id, txn) in self.participating.iter().filter(|(_, txn)| txn.has_voted()) {
+            records.push(Record::Prepared(txn.prepared(*id)));
+            if txn.state == ParticipantState::PreCommitted {
                 records.push(Record::PreCommitted(*id));
             }
         }
@@ -62,18 +62,18 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             options: setup.options,
             members: setup.members,
             now,
-            later: Vec::new(),
-            open: BTreeMap::new(),
-            untold: BTreeMap::new(),
+            retries: Vec::new(),
+            coordinating: BTreeMap::new(),
+            unacknowledged: BTreeMap::new(),
             seq: 0,
             time: 0,
             store: Store::default(),
             locks: Locks::default(),
-            taken: BTreeMap::new(),
+            participating: BTreeMap::new(),
             ended: BTreeMap::new(),
             ended_before: BTreeMap::new(),
             tasks: VecDeque::new(),
-            held: VecDeque::new(),
+            deferred: VecDeque::new(),
             persisted: 0,
             records_since_checkpoint,
             out: Ready::empty(0),
@@ -81,7 +81,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         for record in records {
             node.replay(record);
         }
-        node.take_up();
+        node.recover_in_doubt();
         node
     }
 
@@ -99,28 +99,28 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             }
             Record::Prepared(prepared) => self.replay_prepared(prepared),
             Record::PreCommitted(id) => {
-                if let Some(taken) = self.taken.get_mut(&id) {
-                    taken.stage = Stage::PreCommitted;
+                if let Some(txn) = self.participating.get_mut(&id) {
+                    txn.state = ParticipantState::PreCommitted;
                 }
             }
             Record::Ended { id, is_committed } => {
-                if let Some(taken) = self.taken.remove(&id)
+                if let Some(txn) = self.participating.remove(&id)
                     && is_committed
                 {
-                    self.store.commit(taken.version, taken.part);
+                    self.store.commit(txn.version, txn.part);
                 }
                 self.ended.insert(id, written(is_committed));
             }
             Record::Decided { .. } if self.is(Mutant::DecisionForgotten) => {}
             Record::Decided { id, participants } => {
-                let untold = Untold {
-                    silent: participants.into_iter().collect(),
-                    repeat_at: self.now,
+                let decision = UnacknowledgedCommit {
+                    pending: participants.into_iter().collect(),
+                    retransmit_at: self.now,
                 };
-                self.untold.insert(id, untold);
+                self.unacknowledged.insert(id, decision);
             }
             Record::Acknowledged(id) => {
-                self.untold.remove(&id);
+                self.unacknowledged.remove(&id);
             }
         }
     }
@@ -134,31 +134,31 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             version,
         } = prepared;
         self.time = self.time.max(age.time);
-        self.store.has_given(version);
-        let taken = Taken {
+        self.store.observe_version(version);
+        let txn = Participation {
             age,
             participants,
             part,
             version,
-            stage: Stage::Uncertain,
+            state: ParticipantState::Uncertain,
             since: self.now,
-            doubt: Doubt::after_restart(self.now),
+            termination: Termination::after_restart(self.now),
         };
-        self.taken.insert(id, taken);
+        self.participating.insert(id, txn);
     }
 
     /// Reacquires the locks of in-doubt transactions. In 2PC, first aborts the transactions that this node coordinated
     /// and that have no commit record.
-    fn take_up(&mut self) {
+    fn recover_in_doubt(&mut self) {
         let is_aborted =
-            |id: &TxnId| id.node == self.id && !Self::HAS_PRE_COMMIT && !self.untold.contains_key(id);
-        let aborted: Vec<TxnId> = self.taken.keys().copied().filter(is_aborted).collect();
+            |id: &TxnId| id.node == self.id && !Self::HAS_PRE_COMMIT && !self.unacknowledged.contains_key(id);
+        let aborted: Vec<TxnId> = self.participating.keys().copied().filter(is_aborted).collect();
         for id in aborted {
             self.end(id, false);
         }
         if !self.is(Mutant::LocksForgotten) {
-            for (id, taken) in &self.taken {
-                self.locks.join(*id, taken.part.wants());
+            for (id, txn) in &self.participating {
+                self.locks.enqueue(*id, txn.part.lock_set());
             }
         }
     }
@@ -167,6 +167,6 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
 fn written(is_committed: bool) -> Ended {
     Ended {
         is_committed,
-        is_written: true,
+        is_logged: true,
     }
 }

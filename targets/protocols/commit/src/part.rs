@@ -24,7 +24,7 @@ pub(crate) enum Item {
 }
 
 /// The items that a transaction locks, each with whether the lock is exclusive.
-pub(crate) type Wants = BTreeMap<Item, bool>;
+pub(crate) type LockSet = BTreeMap<Item, bool>;
 
 impl Part {
     /// Whether it is read-only.
@@ -73,28 +73,28 @@ impl Part {
             Answer::Steps(contents) => contents.into_iter(),
             _ => Vec::new().into_iter(),
         };
-        let mut brought: BTreeMap<NodeId, _> = answers
+        let mut results: BTreeMap<NodeId, _> = answers
             .into_iter()
             .map(|(home, answer)| (home, contents(answer)))
             .collect();
         let content = |step: &Step| {
-            let of_home = brought.get_mut(&home_of(step.object(), members));
+            let of_home = results.get_mut(&home_of(step.object(), members));
             of_home.and_then(Iterator::next).unwrap_or(Content::Nothing)
         };
         Answer::Steps(self.steps().unwrap_or_default().iter().map(content).collect())
     }
 
     /// The locks that it needs.
-    pub(crate) fn wants(&self) -> Wants {
+    pub(crate) fn lock_set(&self) -> LockSet {
         let steps = match self.steps() {
-            Err(key) => return Wants::from([(Item::Register(key), !self.is_read())]),
+            Err(key) => return LockSet::from([(Item::Register(key), !self.is_read())]),
             Ok(steps) => steps,
         };
-        let mut wants = Wants::new();
+        let mut lock_set = LockSet::new();
         for step in steps {
-            *wants.entry(Item::Object(step.object().clone())).or_default() |= !step.is_read();
+            *lock_set.entry(Item::Object(step.object().clone())).or_default() |= !step.is_read();
         }
-        wants
+        lock_set
     }
 }
 
@@ -147,8 +147,8 @@ mod tests {
     #[test]
     fn answers_come_in_the_order_of_the_steps() {
         let steps: Vec<Step> = (0..20).map(|at| Step::Read(key(at))).collect();
-        let whole = Part::Query(Query::Steps(steps));
-        let parts = whole.by_home(&members());
+        let transaction = Part::Query(Query::Steps(steps));
+        let parts = transaction.by_home(&members());
         assert!(parts.len() > 1);
         // Each home returns the key as the value.
         let answer = |part: Part| {
@@ -157,14 +157,14 @@ mod tests {
         };
         let answers = parts.into_iter().map(|(home, part)| (home, answer(part)));
         let expected = Answer::Steps((0..20).map(Content::Number).collect());
-        assert_eq!(whole.answer(&members(), answers.collect()), expected);
+        assert_eq!(transaction.answer(&members(), answers.collect()), expected);
     }
 
     #[test]
-    fn who_reads_and_writes_an_object_locks_it_alone() {
+    fn reading_and_writing_an_object_takes_an_exclusive_lock() {
         let steps = vec![Step::Append(key(1), 7), Step::Read(key(1)), Step::Read(key(2))];
-        let wants = Part::Command(Command::Steps(steps)).wants();
+        let lock_set = Part::Command(Command::Steps(steps)).lock_set();
         let expected = [(Item::Object(key(1)), true), (Item::Object(key(2)), false)];
-        assert_eq!(wants, Wants::from(expected));
+        assert_eq!(lock_set, LockSet::from(expected));
     }
 }

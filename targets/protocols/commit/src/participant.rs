@@ -8,25 +8,25 @@ use crate::message::{Age, Message, Prepare, Prepared, Record, TxnId, Vote};
 use crate::mutants::Mutant;
 use crate::part::Part;
 use crate::store::takes_effect;
-use crate::termination::Doubt;
+use crate::termination::Termination;
 
 /// A participant's state for a transaction whose outcome it does not know.
 #[derive(Debug)]
-pub(crate) struct Taken {
+pub(crate) struct Participation {
     pub(crate) age: Age,
     pub(crate) participants: Vec<NodeId>,
     pub(crate) part: Part,
     /// The version of its writes at this participant.
     pub(crate) version: Version,
-    pub(crate) stage: Stage,
+    pub(crate) state: ParticipantState,
     /// When the vote request arrived or, after voting, the time of the vote.
     pub(crate) since: Time,
-    pub(crate) doubt: Doubt,
+    pub(crate) termination: Termination,
 }
 
 /// The state of a participant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum ParticipantState {
     /// Waiting for locks, and has not voted.
     Waiting,
     /// Voted yes.
@@ -40,16 +40,16 @@ pub(crate) enum Stage {
 pub(crate) struct Ended {
     pub(crate) is_committed: bool,
     /// Whether the outcome is logged. A no vote need not be, unless other nodes rely on it.
-    pub(crate) is_written: bool,
+    pub(crate) is_logged: bool,
 }
 
-impl Taken {
+impl Participation {
     pub(crate) fn has_voted(&self) -> bool {
-        self.stage != Stage::Waiting
+        self.state != ParticipantState::Waiting
     }
 
     /// Whether it may hold locks at other nodes as well.
-    fn is_spread(&self) -> bool {
+    fn is_distributed(&self) -> bool {
         self.participants.len() > 1
     }
 }
@@ -67,13 +67,13 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         self.time = self.time.max(age.time);
         self.learn_ended(ended_before);
         if !has_locks {
-            let answer = self.store.foretell(Version(0), &part);
+            let answer = self.store.dry_run(Version(0), &part);
             return self.vote(id, Vote::Yes(answer));
         }
-        if let Some(taken) = self.taken.get(&id) {
+        if let Some(txn) = self.participating.get(&id) {
             // The vote may have been lost.
-            if taken.has_voted() {
-                let answer = self.store.foretell(taken.version, &taken.part);
+            if txn.has_voted() {
+                let answer = self.store.dry_run(txn.version, &txn.part);
                 self.vote(id, Vote::Yes(answer));
             }
             return;
@@ -84,64 +84,64 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         if self.ended.contains_key(&id) {
             return self.vote(id, Vote::Busy);
         }
-        self.locks.join(id, part.wants());
-        let taken = Taken {
+        self.locks.enqueue(id, part.lock_set());
+        let txn = Participation {
             age,
             participants,
             part,
             version: Version(0),
-            stage: Stage::Waiting,
+            state: ParticipantState::Waiting,
             since: self.now,
-            doubt: Doubt::new(self.now.plus_micros(self.options.silence_us)),
+            termination: Termination::new(self.now.plus_micros(self.options.silence_us)),
         };
-        let may_wait = !taken.is_spread() || self.is_older_than_all_before(id, age);
-        self.taken.insert(id, taken);
+        let may_wait = !txn.is_distributed() || self.wait_die_allows_waiting(id, age);
+        self.participating.insert(id, txn);
         match may_wait || self.locks.has_all(id) {
             true => self.try_locks(id),
-            false => self.say_no(id, Vote::Busy),
+            false => self.vote_no(id, Vote::Busy),
         }
     }
 
     /// The wait-die test. Only distributed transactions can form a cycle, and among them only an older one may wait for
     /// a younger one.
-    fn is_older_than_all_before(&self, id: TxnId, age: Age) -> bool {
+    fn wait_die_allows_waiting(&self, id: TxnId, age: Age) -> bool {
         let before = self.locks.waits_for(id).into_iter();
-        let mut before = before.filter_map(|other| self.taken.get(&other));
-        before.all(|other| !other.is_spread() || age < other.age)
+        let mut before = before.filter_map(|other| self.participating.get(&other));
+        before.all(|other| !other.is_distributed() || age < other.age)
     }
 
     /// Votes on a waiting transaction if it now holds all its locks.
     pub(crate) fn try_locks(&mut self, id: TxnId) {
-        let is_waiting = |taken: &Taken| taken.stage == Stage::Waiting;
-        if !self.taken.get(&id).is_some_and(is_waiting) || !self.locks.has_all(id) {
+        let is_waiting = |txn: &Participation| txn.state == ParticipantState::Waiting;
+        if !self.participating.get(&id).is_some_and(is_waiting) || !self.locks.has_all(id) {
             return;
         }
-        let (now, patience_us) = (self.now, self.options.patience_us);
-        let Some(taken) = self.taken.get_mut(&id) else {
+        let (now, timeout_us) = (self.now, self.options.patience_us);
+        let Some(txn) = self.participating.get_mut(&id) else {
             return;
         };
-        if now.micros_since(taken.since) > patience_us {
+        if now.micros_since(txn.since) > timeout_us {
             // The coordinator has timed out by now. A yes vote would hold the locks until the abort is learned.
-            return self.say_no(id, Vote::Busy);
+            return self.vote_no(id, Vote::Busy);
         }
-        if let Part::Command(command) = &mut taken.part {
+        if let Part::Command(command) = &mut txn.part {
             self.store
                 .complete(command, now, self.options.clock_drift_bound_ppm);
-            taken.version = self.store.next_version();
+            txn.version = self.store.next_version();
         }
-        let answer = self.store.foretell(taken.version, &taken.part);
+        let answer = self.store.dry_run(txn.version, &txn.part);
         if !takes_effect(&answer) {
-            return self.say_no(id, Vote::No(answer));
+            return self.vote_no(id, Vote::No(answer));
         }
-        if taken.part.is_read() && !taken.is_spread() {
+        if txn.part.is_read() && !txn.is_distributed() {
             // A single-participant read is complete, and needs no decision.
-            self.taken.remove(&id);
-            self.free(id);
+            self.participating.remove(&id);
+            self.release_locks(id);
             return self.vote(id, Vote::Yes(answer));
         }
-        (taken.stage, taken.since) = (Stage::Uncertain, now);
-        taken.doubt = Doubt::new(now.plus_micros(self.options.silence_us));
-        let redo = Record::Prepared(taken.prepared(id));
+        (txn.state, txn.since) = (ParticipantState::Uncertain, now);
+        txn.termination = Termination::new(now.plus_micros(self.options.silence_us));
+        let redo = Record::Prepared(txn.prepared(id));
         self.write(redo, true);
         match self.is(Mutant::VoteBeforeRedo) {
             true => self.send(
@@ -154,7 +154,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             false => self.vote(id, Vote::Yes(answer)),
         }
         if self.is(Mutant::EarlyRelease) {
-            self.free(id);
+            self.release_locks(id);
         }
     }
 
@@ -164,53 +164,53 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
     }
 
     /// Aborts a transaction locally and votes against it.
-    fn say_no(&mut self, id: TxnId, vote: Vote) {
+    fn vote_no(&mut self, id: TxnId, vote: Vote) {
         self.end(id, false);
         self.vote(id, vote);
     }
 
     /// Finishes a transaction locally: applies it if it committed, and releases its locks.
     pub(crate) fn end(&mut self, id: TxnId, is_committed: bool) {
-        let Some(taken) = self.taken.remove(&id) else {
+        let Some(txn) = self.participating.remove(&id) else {
             return;
         };
-        let has_voted = taken.has_voted();
+        let has_voted = txn.has_voted();
         if has_voted {
             // An abort record need not be forced: a participant that restarts in doubt learns the decision again.
             self.write(Record::Ended { id, is_committed }, is_committed);
         }
         if is_committed {
-            self.store.commit(taken.version, taken.part);
+            self.store.commit(txn.version, txn.part);
         }
         let ended = Ended {
             is_committed,
-            is_written: has_voted,
+            is_logged: has_voted,
         };
         self.ended.insert(id, ended);
-        self.free(id);
+        self.release_locks(id);
     }
 
     /// Releases the transaction's locks and wakes the waiters.
-    fn free(&mut self, id: TxnId) {
-        let next = self.locks.leave(id);
+    fn release_locks(&mut self, id: TxnId) {
+        let next = self.locks.release(id);
         self.tasks.extend(next.into_iter().map(Task::TryLocks));
     }
 
     pub(crate) fn on_commit(&mut self, from: NodeId, id: TxnId) {
-        if self.taken.get(&id).is_some_and(Taken::has_voted) {
+        if self.participating.get(&id).is_some_and(Participation::has_voted) {
             self.end(id, true);
         }
         self.send_after(from, Message::Committed { id });
     }
 
     pub(crate) fn on_abort(&mut self, id: TxnId) {
-        if self.taken.contains_key(&id) {
+        if self.participating.contains_key(&id) {
             self.end(id, false);
         } else if !self.has_ended_everywhere(id) {
             // The abort arrived before the vote request.
             self.ended.entry(id).or_insert(Ended {
                 is_committed: false,
-                is_written: false,
+                is_logged: false,
             });
         }
     }
@@ -233,7 +233,10 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             .entry((end.node, end.incarnation))
             .or_insert(end);
         *known = end.max(*known);
-        for id in before(&self.taken, end).map(|(id, _)| *id).collect::<Vec<_>>() {
+        for id in before(&self.participating, end)
+            .map(|(id, _)| *id)
+            .collect::<Vec<_>>()
+        {
             self.end(id, false);
         }
         for id in before(&self.ended, end).map(|(id, _)| *id).collect::<Vec<_>>() {
@@ -242,7 +245,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
     }
 }
 
-impl Taken {
+impl Participation {
     /// The redo record.
     pub(crate) fn prepared(&self, id: TxnId) -> Prepared {
         Prepared {

@@ -27,34 +27,37 @@ impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
     fn tick(&mut self, now: Time) {
         self.now = self.now.max(now);
         self.coordinate();
-        self.wonder();
-        self.settle();
+        self.run_termination();
+        self.run_tasks();
     }
 
     fn deadline(&self) -> Time {
-        let next = self.coordinates_next().into_iter().chain(self.wonders_next());
+        let next = self
+            .coordinator_deadline()
+            .into_iter()
+            .chain(self.termination_deadline());
         next.min().unwrap_or_else(|| self.now.plus_micros(IDLE_US))
     }
 
     fn receive(&mut self, from: NodeId, message: Message) {
-        self.take(from, message);
-        self.settle();
+        self.dispatch(from, message);
+        self.run_tasks();
     }
 
     fn propose(&mut self, id: RequestId, command: Vec<u8>) {
         match Command::decode(&command) {
-            Ok(command) => self.ask_for(id, Part::Command(command), true),
+            Ok(command) => self.submit(id, Part::Command(command), true),
             Err(_) => self.answer(id, &Answer::Malformed, self.id),
         }
-        self.settle();
+        self.run_tasks();
     }
 
     fn read(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {
         match Query::decode(&query) {
-            Ok(query) => self.ask_for(id, Part::Query(query), mode == ReadMode::Locked),
+            Ok(query) => self.submit(id, Part::Query(query), mode == ReadMode::Locked),
             Err(_) => self.answer(id, &Answer::Malformed, self.id),
         }
-        self.settle();
+        self.run_tasks();
     }
 
     fn read_result(&mut self, _id: RequestId, _result: Vec<u8>) {
@@ -63,10 +66,10 @@ impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
 
     fn persisted(&mut self, position: u64) {
         self.persisted = self.persisted.max(position);
-        while let Some((_, task)) = self.held.pop_front_if(|(held, _)| *held <= position) {
+        while let Some((_, task)) = self.deferred.pop_front_if(|(deferred, _)| *deferred <= position) {
             self.tasks.push_back(task);
         }
-        self.settle();
+        self.run_tasks();
     }
 
     fn snapshot_taken(&mut self, _version: Version, _snapshot: Vec<u8>) {
@@ -113,7 +116,7 @@ impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
     }
 
     fn in_doubt_us(&self) -> Option<u64> {
-        Some(self.longest_doubt_us())
+        Some(self.longest_in_doubt_us())
     }
 
     fn read_mode(name: &str) -> Option<ReadMode> {

@@ -26,7 +26,7 @@ impl Store {
     }
 
     /// Records that `version` was assigned before a restart.
-    pub(crate) fn has_given(&mut self, version: Version) {
+    pub(crate) fn observe_version(&mut self, version: Version) {
         self.version = self.version.max(version);
     }
 
@@ -45,25 +45,25 @@ impl Store {
     }
 
     /// Computes the result of a part, with `version` for its writes, without changing the store.
-    pub(crate) fn foretell(&self, version: Version, part: &Part) -> Answer {
+    pub(crate) fn dry_run(&self, version: Version, part: &Part) -> Answer {
         match part {
             Part::Query(query) => self.state.answer(query.clone()),
-            Part::Command(command) => self.foretell_command(version, command),
+            Part::Command(command) => self.dry_run_command(version, command),
         }
     }
 
-    fn foretell_command(&self, version: Version, command: &Command) -> Answer {
+    fn dry_run_command(&self, version: Version, command: &Command) -> Answer {
         match command {
             Command::Write { key, .. } | Command::Cas { key, .. } => {
-                let mut beside = Registers::new();
+                let mut scratch = Registers::new();
                 if let Answer::Value {
                     value: Some(value),
                     version,
                 } = self.state.answer(Query::Read { key: *key })
                 {
-                    beside.execute(version, Command::Write { key: *key, value });
+                    scratch.execute(version, Command::Write { key: *key, value });
                 }
-                beside.execute(version, command.clone())
+                scratch.execute(version, command.clone())
             }
             Command::Steps(steps) => {
                 let objects: BTreeSet<&Object> = steps.iter().map(Step::object).collect();
@@ -71,8 +71,8 @@ impl Store {
                 let Answer::Steps(held) = self.state.answer(Query::Steps(reads.collect())) else {
                     unreachable!("every object can be read");
                 };
-                let mut beside: Objects = objects.into_iter().cloned().zip(held).collect();
-                beside
+                let mut scratch: Objects = objects.into_iter().cloned().zip(held).collect();
+                scratch
                     .execute(version, steps)
                     .map_or_else(Answer::Refused, Answer::Steps)
             }
@@ -153,20 +153,20 @@ mod tests {
         #![proptest_config(splitbrain_stage::simulation::seeded(256))]
 
         #[test]
-        fn a_command_answers_what_was_foretold_and_changes_nothing_before(commands in prop::collection::vec(command(), 1..40)) {
+        fn a_dry_run_predicts_the_result_and_changes_nothing(commands in prop::collection::vec(command(), 1..40)) {
             let mut store = Store::default();
             for command in commands {
                 let version = store.next_version();
                 let before = store.state.clone();
-                let foretold = store.foretell_command(version, &command);
+                let predicted = store.dry_run_command(version, &command);
                 prop_assert_eq!(&store.state, &before);
-                prop_assert_eq!(store.state.execute(version, command), foretold);
+                prop_assert_eq!(store.state.execute(version, command), predicted);
             }
         }
     }
 
     #[test]
-    fn a_lock_is_given_on_when_its_lease_has_ended() {
+    fn a_lock_is_granted_again_when_its_lease_expires() {
         let mut store = Store::default();
         let mut acquire = |now_ms: u64| {
             let lock = Object {
@@ -180,7 +180,7 @@ mod tests {
             }]);
             store.complete(&mut command, Time(now_ms * 1000), 100_000);
             let version = store.next_version();
-            let answer = store.foretell_command(version, &command);
+            let answer = store.dry_run_command(version, &command);
             store.commit(version, Part::Command(command));
             matches!(answer, Answer::Steps(token) if token == [Content::Number(version.0.cast_signed())])
         };

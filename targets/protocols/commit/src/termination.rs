@@ -19,29 +19,29 @@ use splitbrain_consensus::{NodeId, Time};
 use crate::AtomicCommit;
 use crate::message::{Message, Record, Standing, TxnId};
 use crate::mutants::Mutant;
-use crate::participant::{Ended, Stage, Taken};
+use crate::participant::{Ended, ParticipantState, Participation};
 
 /// A participant's termination state for an in-doubt transaction.
 #[derive(Debug)]
-pub(crate) struct Doubt {
+pub(crate) struct Termination {
     /// The number of decision requests since it last heard from an active coordinator.
     rounds: u32,
     /// This round's responses from nodes that do not know the decision either.
-    told: BTreeMap<NodeId, Standing>,
+    responses: BTreeMap<NodeId, Standing>,
     /// When to start the next round.
     next: Time,
     /// Whether this node restarted while in doubt, in which case others may have decided without it.
-    was_down: bool,
+    has_restarted: bool,
 }
 
-impl Doubt {
+impl Termination {
     /// The initial state, with the first decision request due at `next`.
     pub(crate) fn new(next: Time) -> Self {
         Self {
             rounds: 0,
-            told: BTreeMap::new(),
+            responses: BTreeMap::new(),
             next,
-            was_down: false,
+            has_restarted: false,
         }
     }
 
@@ -49,20 +49,20 @@ impl Doubt {
     pub(crate) fn after_restart(now: Time) -> Self {
         Self {
             rounds: 1,
-            was_down: true,
+            has_restarted: true,
             ..Self::new(now)
         }
     }
 
     /// Resets the state because a coordinator is active.
-    fn begin_anew(&mut self, next: Time) {
+    fn reset(&mut self, next: Time) {
         self.rounds = 0;
         self.next = next;
-        self.told.clear();
+        self.responses.clear();
     }
 }
 
-impl Taken {
+impl Participation {
     /// The coordinator and the participants, except for this node.
     fn others(&self, id: TxnId, me: NodeId) -> BTreeSet<NodeId> {
         let all = self.participants.iter().copied().chain([id.node]);
@@ -72,67 +72,68 @@ impl Taken {
 
 impl<const PHASES: u8> AtomicCommit<PHASES> {
     /// Runs the termination protocol for the in-doubt transactions that have timed out.
-    pub(crate) fn wonder(&mut self) {
+    pub(crate) fn run_termination(&mut self) {
         let now = self.now;
-        let is_due = |taken: &Taken| taken.has_voted() && taken.doubt.next <= now;
-        let due = self.taken.iter().filter(|(_, taken)| is_due(taken));
+        let is_due = |txn: &Participation| txn.has_voted() && txn.termination.next <= now;
+        let due = self.participating.iter().filter(|(_, txn)| is_due(txn));
         for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
             if self.is(Mutant::AbortInDoubt) {
                 self.end(id, false);
-            } else if !(Self::HAS_PRE_COMMIT && self.conclude(id)) {
-                self.ask(id);
+            } else if !(Self::HAS_PRE_COMMIT && self.try_decide(id)) {
+                self.request_decision(id);
             }
         }
     }
 
-    /// The next deadline of [`Self::wonder`].
-    pub(crate) fn wonders_next(&self) -> Option<Time> {
-        let taken = self.taken.values().filter(|taken| taken.has_voted());
-        taken.map(|taken| taken.doubt.next).min()
+    /// The next deadline of [`Self::run_termination`].
+    pub(crate) fn termination_deadline(&self) -> Option<Time> {
+        let txn = self.participating.values().filter(|txn| txn.has_voted());
+        txn.map(|txn| txn.termination.next).min()
     }
 
     /// The longest time that any transaction has currently been in doubt here.
-    pub(crate) fn longest_doubt_us(&self) -> u64 {
-        let voted = self.taken.values().filter(|taken| taken.has_voted());
-        let lasting = voted.map(|taken| self.now.micros_since(taken.since));
+    pub(crate) fn longest_in_doubt_us(&self) -> u64 {
+        let voted = self.participating.values().filter(|txn| txn.has_voted());
+        let lasting = voted.map(|txn| self.now.micros_since(txn.since));
         lasting.max().unwrap_or(0)
     }
 
     /// Sends a decision request: first to the coordinator, and in later rounds to all nodes involved.
-    fn ask(&mut self, id: TxnId) {
+    fn request_decision(&mut self, id: TxnId) {
         let (me, next) = (self.id, self.now.plus_micros(self.options.silence_us));
-        let Some(taken) = self.taken.get_mut(&id) else {
+        let Some(txn) = self.participating.get_mut(&id) else {
             return;
         };
-        let asked = match taken.doubt.rounds {
+        let recipients = match txn.termination.rounds {
             0 => BTreeSet::from([id.node]),
-            _ => taken.others(id, me),
+            _ => txn.others(id, me),
         };
-        taken.doubt.rounds += 1;
-        taken.doubt.told.clear();
-        taken.doubt.next = next;
-        self.send_all(asked, &Message::Ask { id });
+        txn.termination.rounds += 1;
+        txn.termination.responses.clear();
+        txn.termination.next = next;
+        self.send_all(recipients, &Message::Ask { id });
     }
 
     /// Applies the 3PC termination rule once a round to all nodes has timed out. Returns whether it could decide.
-    fn conclude(&mut self, id: TxnId) -> bool {
+    fn try_decide(&mut self, id: TxnId) -> bool {
         let rejoins_too_soon = self.is(Mutant::RejoinsTooSoon);
         let next = self.now.plus_micros(2 * self.options.silence_us);
-        let Some(taken) = self.taken.get_mut(&id) else {
+        let Some(txn) = self.participating.get_mut(&id) else {
             return false;
         };
-        let others = taken.others(id, self.id);
-        let told = &taken.doubt.told;
+        let others = txn.others(id, self.id);
+        let responses = &txn.termination.responses;
         // A restarted node may have missed a decision. It may decide only if all others responded, since one of them
         // would know.
-        let may_decide = !taken.doubt.was_down || told.len() == others.len() || rejoins_too_soon;
-        if taken.doubt.rounds < 2 || !may_decide {
+        let may_decide =
+            !txn.termination.has_restarted || responses.len() == others.len() || rejoins_too_soon;
+        if txn.termination.rounds < 2 || !may_decide {
             return false;
         }
-        let knows = |standing: &Standing| *standing == Standing::PreCommitted;
-        if taken.stage == Stage::PreCommitted || told.values().any(knows) {
-            taken.doubt.begin_anew(next);
-            let participants = taken.participants.clone();
+        let is_pre_committed = |standing: &Standing| *standing == Standing::PreCommitted;
+        if txn.state == ParticipantState::PreCommitted || responses.values().any(is_pre_committed) {
+            txn.termination.reset(next);
+            let participants = txn.participants.clone();
             self.take_over(id, participants);
         } else {
             self.send_all(others, &Message::Abort { id });
@@ -143,19 +144,21 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
 
     pub(crate) fn on_pre_commit(&mut self, from: NodeId, id: TxnId) {
         let next = self.now.plus_micros(self.options.silence_us);
-        match self.taken.get_mut(&id).filter(|taken| taken.has_voted()) {
-            Some(taken) => {
-                taken.doubt.begin_anew(next);
-                if std::mem::replace(&mut taken.stage, Stage::PreCommitted) != Stage::PreCommitted {
+        match self.participating.get_mut(&id).filter(|txn| txn.has_voted()) {
+            Some(txn) => {
+                txn.termination.reset(next);
+                if std::mem::replace(&mut txn.state, ParticipantState::PreCommitted)
+                    != ParticipantState::PreCommitted
+                {
                     self.write(Record::PreCommitted(id), true);
                 }
                 self.send_after(from, Message::PreCommitted { id });
             }
-            None => self.on_ask(from, id),
+            None => self.on_decision_request(from, id),
         }
     }
 
-    pub(crate) fn on_ask(&mut self, from: NodeId, id: TxnId) {
+    pub(crate) fn on_decision_request(&mut self, from: NodeId, id: TxnId) {
         let standing = self.standing(id);
         self.send_after(from, Message::Told { id, standing });
     }
@@ -163,16 +166,16 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
     /// The transaction's state at this node. If the node has not voted, it aborts, and logs that because others may now
     /// rely on it.
     fn standing(&mut self, id: TxnId) -> Standing {
-        if self.untold.contains_key(&id) {
+        if self.unacknowledged.contains_key(&id) {
             return Standing::Committed;
         }
-        if self.open.contains_key(&id) {
+        if self.coordinating.contains_key(&id) {
             return Standing::Deciding;
         }
-        match self.taken.get(&id).map(|taken| taken.stage) {
-            Some(Stage::Uncertain) => return Standing::Uncertain,
-            Some(Stage::PreCommitted) => return Standing::PreCommitted,
-            Some(Stage::Waiting) => self.end(id, false),
+        match self.participating.get(&id).map(|txn| txn.state) {
+            Some(ParticipantState::Uncertain) => return Standing::Uncertain,
+            Some(ParticipantState::PreCommitted) => return Standing::PreCommitted,
+            Some(ParticipantState::Waiting) => self.end(id, false),
             None => {}
         }
         let ended = self.ended.get(&id).copied();
@@ -187,35 +190,35 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
                 false => Standing::Aborted,
             };
         }
-        let is_written = ended.is_some_and(|ended| ended.is_written);
-        if !is_written && !self.has_ended_everywhere(id) {
-            let (is_committed, is_written) = (false, true);
+        let is_logged = ended.is_some_and(|ended| ended.is_logged);
+        if !is_logged && !self.has_ended_everywhere(id) {
+            let (is_committed, is_logged) = (false, true);
             self.write(Record::Ended { id, is_committed }, true);
             self.ended.insert(
                 id,
                 Ended {
                     is_committed,
-                    is_written,
+                    is_logged,
                 },
             );
         }
         Standing::Aborted
     }
 
-    pub(crate) fn on_told(&mut self, from: NodeId, id: TxnId, standing: Standing) {
+    pub(crate) fn on_decision_response(&mut self, from: NodeId, id: TxnId, standing: Standing) {
         if standing == Standing::Aborted {
-            self.give_in(id);
+            self.on_aborted_elsewhere(id);
         }
         let next = self.now.plus_micros(self.options.silence_us);
-        let Some(taken) = self.taken.get_mut(&id).filter(|taken| taken.has_voted()) else {
+        let Some(txn) = self.participating.get_mut(&id).filter(|txn| txn.has_voted()) else {
             return;
         };
         match standing {
             Standing::Committed => self.end(id, true),
             Standing::Aborted => self.end(id, false),
-            Standing::Deciding => taken.doubt.begin_anew(next),
+            Standing::Deciding => txn.termination.reset(next),
             Standing::Uncertain | Standing::PreCommitted | Standing::Forgotten => {
-                taken.doubt.told.insert(from, standing);
+                txn.termination.responses.insert(from, standing);
             }
         }
     }

@@ -9,7 +9,7 @@ use splitbrain_service::objects::{Content, Kind, Object, Step};
 use splitbrain_service::{Answer, Command, Query};
 
 /// The script operations on a 2PC or 3PC cluster.
-pub(crate) trait Stage {
+pub(crate) trait ScriptTarget {
     /// Submits these writes as one transaction.
     fn write(&mut self, node: NodeId, writes: &[(String, i64)]);
     /// Submits a read of these keys.
@@ -19,17 +19,17 @@ pub(crate) trait Stage {
     /// Drops all messages of this kind from now on. `None` stops dropping messages.
     fn lose(&mut self, kind: Option<&str>);
     /// Partitions these nodes from the others.
-    fn cut_off(&mut self, nodes: &[NodeId]);
+    fn partition(&mut self, nodes: &[NodeId]);
     fn crash(&mut self, node: NodeId);
     fn start(&mut self, node: NodeId);
     /// Takes the trace recorded since the last call.
-    fn take_story(&mut self) -> String;
+    fn take_trace(&mut self) -> String;
 }
 
 struct Node<const PHASES: u8> {
     core: Option<AtomicCommit<PHASES>>,
     disk: Vec<Record>,
-    lives: u64,
+    incarnation: u64,
     requests: u64,
 }
 
@@ -37,10 +37,10 @@ pub(crate) struct Cluster<const PHASES: u8> {
     options: Options,
     now_ms: u64,
     nodes: BTreeMap<NodeId, Node<PHASES>>,
-    on_their_way: VecDeque<(NodeId, NodeId, Message)>,
+    in_flight: VecDeque<(NodeId, NodeId, Message)>,
     lost: Option<String>,
-    apart: BTreeSet<NodeId>,
-    story: Vec<String>,
+    partitioned: BTreeSet<NodeId>,
+    trace: Vec<String>,
 }
 
 /// The message latency.
@@ -52,7 +52,7 @@ impl<const PHASES: u8> Cluster<PHASES> {
             let node = Node {
                 core: None,
                 disk: Vec::new(),
-                lives: 0,
+                incarnation: 0,
                 requests: 0,
             };
             (NodeId(id), node)
@@ -61,15 +61,15 @@ impl<const PHASES: u8> Cluster<PHASES> {
             options,
             now_ms: 0,
             nodes: (1..=size).map(node).collect(),
-            on_their_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             lost: None,
-            apart: BTreeSet::new(),
-            story: Vec::new(),
+            partitioned: BTreeSet::new(),
+            trace: Vec::new(),
         };
         for id in 1..=size {
             cluster.start(NodeId(id));
         }
-        cluster.story.clear();
+        cluster.trace.clear();
         cluster
     }
 
@@ -91,16 +91,16 @@ impl<const PHASES: u8> Cluster<PHASES> {
             }
             node.disk.extend(ready.records);
             let messages = ready.messages.into_iter().chain(ready.messages_after);
-            self.on_their_way
+            self.in_flight
                 .extend(messages.map(|(to, message)| (id, to, message)));
-            self.story
-                .extend(ready.effects.into_iter().map(|effect| told(id, effect)));
+            self.trace
+                .extend(ready.effects.into_iter().map(|effect| format_effect(id, effect)));
             core.persisted(ready.position);
         }
     }
 
     fn request(&mut self, id: NodeId, ask: impl FnOnce(&mut AtomicCommit<PHASES>, RequestId)) {
-        let incarnation = Incarnation(self.nodes[&id].lives);
+        let incarnation = Incarnation(self.nodes[&id].incarnation);
         self.step(id, |core, requests| {
             *requests += 1;
             let (node, seq) = (id, *requests);
@@ -117,12 +117,12 @@ impl<const PHASES: u8> Cluster<PHASES> {
 
     /// Delivers the messages that are in flight now.
     fn deliver(&mut self) {
-        for (from, to, message) in std::mem::take(&mut self.on_their_way) {
+        for (from, to, message) in std::mem::take(&mut self.in_flight) {
             let (kind, text) = describe(&message);
-            let is_cut = self.apart.contains(&from) != self.apart.contains(&to);
+            let is_cut = self.partitioned.contains(&from) != self.partitioned.contains(&to);
             let is_lost = is_cut || self.lost.as_deref() == Some(kind) || self.nodes[&to].core.is_none();
             let how = if is_lost { ", which is lost" } else { "" };
-            self.story.push(format!("{from} -> {to} {text}{how}"));
+            self.trace.push(format!("{from} -> {to} {text}{how}"));
             if !is_lost {
                 self.step(to, |core, _| core.receive(from, message));
             }
@@ -130,7 +130,7 @@ impl<const PHASES: u8> Cluster<PHASES> {
     }
 }
 
-impl<const PHASES: u8> Stage for Cluster<PHASES> {
+impl<const PHASES: u8> ScriptTarget for Cluster<PHASES> {
     fn write(&mut self, node: NodeId, writes: &[(String, i64)]) {
         let steps = writes.iter().map(|(name, value)| Step::Write(key(name), *value));
         let command = Command::Steps(steps.collect());
@@ -157,8 +157,8 @@ impl<const PHASES: u8> Stage for Cluster<PHASES> {
         self.lost = kind.map(str::to_owned);
     }
 
-    fn cut_off(&mut self, nodes: &[NodeId]) {
-        self.apart = nodes.iter().copied().collect();
+    fn partition(&mut self, nodes: &[NodeId]) {
+        self.partitioned = nodes.iter().copied().collect();
     }
 
     fn crash(&mut self, node: NodeId) {
@@ -173,12 +173,12 @@ impl<const PHASES: u8> Stage for Cluster<PHASES> {
         let Some(node) = self.nodes.get_mut(&id) else {
             return;
         };
-        node.lives += 1;
+        node.incarnation += 1;
         let setup = Setup {
             id,
             members,
             observers: Vec::new(),
-            incarnation: Incarnation(node.lives),
+            incarnation: Incarnation(node.incarnation),
             seed: 0,
             options: self.options.clone(),
         };
@@ -186,8 +186,8 @@ impl<const PHASES: u8> Stage for Cluster<PHASES> {
         self.step(id, |_, _| {});
     }
 
-    fn take_story(&mut self) -> String {
-        std::mem::take(&mut self.story).join("\n")
+    fn take_trace(&mut self) -> String {
+        std::mem::take(&mut self.trace).join("\n")
     }
 }
 
@@ -196,11 +196,11 @@ fn key(name: &str) -> Object {
     Object { kind, key }
 }
 
-fn told(node: NodeId, effect: Effect) -> String {
+fn format_effect(node: NodeId, effect: Effect) -> String {
     match effect {
         Effect::Answer { result, .. } => {
             let answer = Answer::decode(&result).expect("an answer of the service");
-            format!("{node} answers {}", answered(&answer))
+            format!("{node} answers {}", format_result(&answer))
         }
         Effect::Refuse { refusal, .. } => {
             let why = match refusal {
@@ -214,7 +214,7 @@ fn told(node: NodeId, effect: Effect) -> String {
     }
 }
 
-fn answered(answer: &Answer) -> String {
+fn format_result(answer: &Answer) -> String {
     let Answer::Steps(contents) = answer else {
         return format!("{answer:?}");
     };

@@ -8,7 +8,7 @@ use goldenscript::{Context, Runner};
 use splitbrain_commit::{Mutant, Options, ReadMode};
 use splitbrain_stage::{Node, scripts};
 
-use crate::cluster::{Cluster, Stage};
+use crate::cluster::{Cluster, ScriptTarget};
 
 /// A script command.
 #[derive(goldenscript::Command)]
@@ -50,11 +50,11 @@ enum Command {
 
 /// Runs one golden script.
 #[derive(Default)]
-struct Storyboard {
-    stage: Option<Box<dyn Stage>>,
+struct ScriptRunner {
+    cluster: Option<Box<dyn ScriptTarget>>,
 }
 
-impl Runner for Storyboard {
+impl Runner for ScriptRunner {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _context: &Context) -> Result<String, Box<dyn Error>> {
@@ -63,49 +63,49 @@ impl Runner for Storyboard {
                 mutant: *mutant,
                 ..Options::default()
             };
-            self.stage = Some(match count {
+            self.cluster = Some(match count {
                 2 => Box::new(Cluster::<2>::new(3, options)),
                 3 => Box::new(Cluster::<3>::new(3, options)),
                 _ => return Err("there are two phases, or three".into()),
             });
         }
-        let stage = self.stage.as_mut().ok_or("there is no cluster yet")?;
+        let cluster = self.cluster.as_mut().ok_or("there is no cluster yet")?;
         match command {
             Command::Phases { .. } => {}
             Command::Write { node, writes } => {
                 let writes = writes
                     .iter()
                     .map(|(key, value)| Ok((key.clone(), value.parse()?)));
-                stage.write(
+                cluster.write(
                     node.0,
                     &writes.collect::<Result<Vec<_>, std::num::ParseIntError>>()?,
                 );
             }
             Command::Read { node, keys, mode } => {
                 let mode: Option<ReadMode> = mode.as_deref().map(str::parse).transpose()?;
-                stage.read(node.0, keys, mode.unwrap_or(ReadMode::Locked));
+                cluster.read(node.0, keys, mode.unwrap_or(ReadMode::Locked));
             }
-            Command::Run(ms) => stage.run(*ms),
-            Command::Lose(kind) => stage.lose(Some(kind)),
-            Command::LoseNone => stage.lose(None),
+            Command::Run(ms) => cluster.run(*ms),
+            Command::Lose(kind) => cluster.lose(Some(kind)),
+            Command::LoseNone => cluster.lose(None),
             Command::Partition(nodes) => {
-                stage.cut_off(&nodes.iter().map(|name| name.0).collect::<Vec<_>>());
+                cluster.partition(&nodes.iter().map(|name| name.0).collect::<Vec<_>>());
             }
-            Command::Heal => stage.cut_off(&[]),
-            Command::Crash(node) => stage.crash(node.0),
-            Command::Start(node) => stage.start(node.0),
+            Command::Heal => cluster.partition(&[]),
+            Command::Crash(node) => cluster.crash(node.0),
+            Command::Start(node) => cluster.start(node.0),
         }
-        Ok(stage.take_story())
+        Ok(cluster.take_trace())
     }
 }
 
-fn play(script: &Path) {
-    if let Err(error) = goldenscript::run(&mut Storyboard::default(), script) {
+fn run_script(script: &Path) {
+    if let Err(error) = goldenscript::run(&mut ScriptRunner::default(), script) {
         panic!("{error}");
     }
 }
 
-scripts! { fn play:
+scripts! { fn run_script:
     three_phases_commit
     three_phases_coordinator_dies_and_the_others_commit
     three_phases_coordinator_dies_and_the_others_abort

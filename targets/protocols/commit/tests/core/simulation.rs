@@ -32,7 +32,7 @@ struct Bank {
     customers: [Customer; CLIENTS],
     reads: u64,
     /// The first violation.
-    broken: Option<String>,
+    violation: Option<String>,
 }
 
 fn account(number: usize) -> Object {
@@ -86,7 +86,7 @@ impl Clients<ReadMode> for Bank {
                 } = *customer;
                 self.reads += 1;
                 if total != 0 || own < acknowledged || own > acknowledged + unknown {
-                    self.broken.get_or_insert_with(|| {
+                    self.violation.get_or_insert_with(|| {
                         format!(
                             "at {now_us} us client {thread} found {own} coins, where {acknowledged} were acknowledged and {unknown} \
                              are unknown, and {total} in all"
@@ -125,10 +125,10 @@ fn is_clean<const PHASES: u8>(nemesis: &[Nemesis]) {
     for seed in 0..cases(8) {
         let (outcome, bank) = run::<PHASES>(seed, nemesis, None);
         assert_eq!(outcome.failure, None, "seed {seed}: {:#?}", outcome.faults);
-        assert_eq!(bank.broken, None, "seed {seed}: {:#?}", outcome.faults);
+        assert_eq!(bank.violation, None, "seed {seed}: {:#?}", outcome.faults);
         reads += bank.reads;
     }
-    assert!(reads > cases(8) * 50, "{reads} reads say little");
+    assert!(reads > cases(8) * 50, "only {reads} reads");
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn three_phases_are_atomic_while_only_nodes_fail() {
 
 fn fails<const PHASES: u8>((mutant, nemesis): (Option<Mutant>, &[Nemesis]), seed: u64) -> bool {
     let (outcome, bank) = run::<PHASES>(seed, nemesis, mutant);
-    bank.broken.is_some() || outcome.failure.is_some()
+    bank.violation.is_some() || outcome.failure.is_some()
 }
 
 #[test]
