@@ -30,18 +30,18 @@ pub struct Gossip {
     /// The updates that are durable, or superseded by durable ones.
     pub(crate) known: Known,
     /// `known`, plus the updates that are not yet durable.
-    pub(crate) taken: Known,
+    pub(crate) accepted: Known,
     /// The Lamport clock: the latest time that this node has issued or received.
     pub(crate) clock: u64,
     /// This node's contribution to each counter, including updates that are not yet durable.
-    pub(crate) counted: BTreeMap<String, i64>,
+    pub(crate) own_totals: BTreeMap<String, i64>,
     /// The number of IDs that this incarnation has generated.
     pub(crate) ids: u64,
 
     /// The records accepted since the host last collected output.
     batch: Batch,
     /// Batches that are being persisted, with their log positions.
-    on_their_way: VecDeque<(u64, Batch)>,
+    pending: VecDeque<(u64, Batch)>,
     /// The number of records in the log.
     logged: usize,
     out: Ready<Message, Record>,
@@ -54,9 +54,9 @@ struct Batch {
     /// The updates to spread as rumors, each with its sender, which is this node for local writes.
     rumours: Vec<(NodeId, Update)>,
     /// The responses to the clients whose writes these are.
-    answers: Vec<(RequestId, Answer)>,
+    responses: Vec<(RequestId, Answer)>,
     /// A peer that has more updates to send.
-    ask: Option<NodeId>,
+    request_more_from: Option<NodeId>,
 }
 
 impl Gossip {
@@ -72,22 +72,22 @@ impl Gossip {
             digest_due: now,
             replica: Replica::new(mutant),
             known: Known::default(),
-            taken: Known::default(),
+            accepted: Known::default(),
             clock: 0,
-            counted: BTreeMap::new(),
+            own_totals: BTreeMap::new(),
             ids: 0,
             batch: Batch::default(),
-            on_their_way: VecDeque::new(),
+            pending: VecDeque::new(),
             logged: records.len(),
             out: Ready::empty(0),
             options: setup.options,
         };
         for record in records {
-            node.hear_of(&record);
+            node.advance_clock(&record);
             node.apply(record);
         }
-        node.taken = node.known.clone();
-        node.counted = node.replica.counted_by(node.id);
+        node.accepted = node.known.clone();
+        node.own_totals = node.replica.totals_of(node.id);
         if node.is(Mutant::ClockNotRestored) {
             node.clock = 0;
         }
@@ -120,7 +120,7 @@ impl Gossip {
     }
 
     /// A random number below `bound`, which must not be 0.
-    pub(crate) fn draw(&mut self, bound: u64) -> u64 {
+    pub(crate) fn random_below(&mut self, bound: u64) -> u64 {
         self.rng.next_u64() % bound
     }
 
@@ -152,44 +152,44 @@ impl Gossip {
     pub(crate) fn change(&mut self, id: RequestId, change: Change, answer: Answer) {
         let dot = Dot {
             origin: self.id,
-            number: self.taken.last(self.id) + 1,
+            number: self.accepted.last(self.id) + 1,
         };
-        self.take(self.id, Update { dot, change }, true);
-        self.batch.answers.push((id, answer));
+        self.accept(self.id, Update { dot, change }, true);
+        self.batch.responses.push((id, answer));
     }
 
     /// Adds an update to the current batch, unless it is already known.
-    pub(crate) fn take(&mut self, from: NodeId, update: Update, is_rumour: bool) {
-        if self.taken.has(update.dot) {
+    pub(crate) fn accept(&mut self, from: NodeId, update: Update, is_rumour: bool) {
+        if self.accepted.has(update.dot) {
             return;
         }
         match self.is(Mutant::DigestClaimsGaps) {
-            true => self.taken.add_all_up_to(update.dot),
-            false => self.taken.add(update.dot),
+            true => self.accepted.add_all_up_to(update.dot),
+            false => self.accepted.add(update.dot),
         }
         if is_rumour {
             self.batch.rumours.push((from, update.clone()));
         }
         let record = Record::Update(update);
-        self.hear_of(&record);
+        self.advance_clock(&record);
         self.batch.records.push(record);
     }
 
     /// Records that all updates in `known` are covered, once the missing ones have been accepted.
-    pub(crate) fn take_known(&mut self, known: Known) {
-        if !known.beyond(&self.taken).is_empty() {
-            self.taken.join(&known);
+    pub(crate) fn accept_known(&mut self, known: Known) {
+        if !known.difference(&self.accepted).is_empty() {
+            self.accepted.join(&known);
             self.batch.records.push(Record::Known(known));
         }
     }
 
     /// Sends `peer` another digest once the current batch is durable, to fetch its remaining updates.
-    pub(crate) fn ask_again(&mut self, peer: NodeId) {
-        self.batch.ask = Some(peer);
+    pub(crate) fn request_more(&mut self, peer: NodeId) {
+        self.batch.request_more_from = Some(peer);
     }
 
     /// Advances the Lamport clock to the record's timestamp.
-    fn hear_of(&mut self, record: &Record) {
+    fn advance_clock(&mut self, record: &Record) {
         if let Record::Update(Update { dot, change }) = record
             && let Change::Write { stamp, .. } = change
             && (dot.origin == self.id || !self.is(Mutant::ClockNotAdvanced))
@@ -214,13 +214,13 @@ impl Gossip {
 
     /// Applies, acknowledges and gossips the batches that are durable up to `position`.
     pub(crate) fn apply_persisted(&mut self, position: u64) {
-        while let Some((_, batch)) = self.on_their_way.pop_front_if(|(at, _)| *at <= position) {
+        while let Some((_, batch)) = self.pending.pop_front_if(|(at, _)| *at <= position) {
             batch.records.into_iter().for_each(|record| self.apply(record));
-            for (id, answer) in batch.answers {
+            for (id, answer) in batch.responses {
                 self.answer(id, &answer);
             }
-            self.tell_on(&batch.rumours);
-            if let Some(peer) = batch.ask {
+            self.spread_rumours(&batch.rumours);
+            if let Some(peer) = batch.request_more_from {
                 self.send_digest(peer);
             }
         }
@@ -241,7 +241,7 @@ impl Gossip {
         self.out.sync = true;
         self.logged += batch.records.len();
         self.out.records.clone_from(&batch.records);
-        self.on_their_way.push_back((self.out.position, batch));
+        self.pending.push_back((self.out.position, batch));
         // Compact when most records are superseded, so that the cost is amortized over the writes since the last
         // compaction.
         if self.logged > self.options.rewrite_after_records + 2 * self.replica.len() {
@@ -264,7 +264,7 @@ impl Gossip {
         let mut records: Vec<Record> = current.into_iter().map(Record::Update).collect();
         records.push(Record::Known(self.known.clone()));
         // Keep the records that are not yet durable, which replacing the log would otherwise lose.
-        let unapplied = self.on_their_way.iter().flat_map(|(_, batch)| &batch.records);
+        let unapplied = self.pending.iter().flat_map(|(_, batch)| &batch.records);
         records.extend(unapplied.cloned());
         self.logged = records.len();
         self.out.records = records;

@@ -36,20 +36,20 @@ impl Known {
     /// Adds an update.
     pub fn add(&mut self, dot: Dot) {
         let (first, last) = (dot.number, dot.number);
-        cover(self.0.entry(dot.origin).or_default(), Range { first, last });
+        insert_range(self.0.entry(dot.origin).or_default(), Range { first, last });
     }
 
     /// Adds this update and all earlier ones from its origin, ignoring gaps. Only a mutant uses it.
     pub(crate) fn add_all_up_to(&mut self, dot: Dot) {
         let (first, last) = (1, dot.number);
-        cover(self.0.entry(dot.origin).or_default(), Range { first, last });
+        insert_range(self.0.entry(dot.origin).or_default(), Range { first, last });
     }
 
     /// Adds all updates in `other`.
     pub fn join(&mut self, other: &Self) {
         for (origin, ranges) in &other.0 {
             let ours = self.0.entry(*origin).or_default();
-            ranges.iter().for_each(|range| cover(ours, *range));
+            ranges.iter().for_each(|range| insert_range(ours, *range));
         }
     }
 
@@ -61,8 +61,8 @@ impl Known {
 
     /// The updates that `other` lacks, in dot order.
     #[must_use]
-    pub fn beyond(&self, other: &Self) -> Vec<(NodeId, Range)> {
-        let mut beyond = Vec::new();
+    pub fn difference(&self, other: &Self) -> Vec<(NodeId, Range)> {
+        let mut difference = Vec::new();
         for (origin, ranges) in &self.0 {
             let theirs = other.of(*origin);
             for range in ranges {
@@ -71,17 +71,17 @@ impl Known {
                 for known in theirs[met..].iter().take_while(|known| known.first <= range.last) {
                     if first < known.first {
                         let last = known.first - 1;
-                        beyond.push((*origin, Range { first, last }));
+                        difference.push((*origin, Range { first, last }));
                     }
                     first = known.last.saturating_add(1);
                 }
                 if first <= range.last {
                     let last = range.last;
-                    beyond.push((*origin, Range { first, last }));
+                    difference.push((*origin, Range { first, last }));
                 }
             }
         }
-        beyond
+        difference
     }
 
     /// The subset up to and including `dot`, in dot order.
@@ -111,7 +111,7 @@ impl Known {
 }
 
 /// Adds a range, coalescing it with overlapping and adjacent ones.
-fn cover(ranges: &mut Vec<Range>, new: Range) {
+fn insert_range(ranges: &mut Vec<Range>, new: Range) {
     let start = ranges.partition_point(|range| range.last.saturating_add(1) < new.first);
     let end = ranges.partition_point(|range| range.first <= new.last.saturating_add(1));
     let touched = &ranges[start..end];
@@ -158,7 +158,7 @@ mod tests {
 
         /// Compares with a plain set as the model.
         #[test]
-        fn ranges_say_what_a_set_of_names_says(a in dots(), b in dots(), order in any::<u64>(), at in (1..4u16, 1..30u64)) {
+        fn ranges_behave_like_a_set_of_dots(a in dots(), b in dots(), order in any::<u64>(), at in (1..4u16, 1..30u64)) {
             let (ours, theirs) = (known(&a), known(&b));
             let (origin, number) = (NodeId(at.0), at.1);
             let dot = Dot { origin, number };
@@ -166,7 +166,7 @@ mod tests {
             let last = a.iter().filter(|dot| dot.origin == origin).map(|dot| dot.number).max();
             prop_assert_eq!(ours.last(origin), last.unwrap_or(0));
             let lacking: Vec<Dot> = a.difference(&b).copied().collect();
-            prop_assert_eq!(all(ours.beyond(&theirs)), lacking);
+            prop_assert_eq!(all(ours.difference(&theirs)), lacking);
             let until: BTreeSet<Dot> = a.range(..=dot).copied().collect();
             let mut cut = ours.until(dot);
             cut.0.retain(|_, ranges| !ranges.is_empty());

@@ -39,11 +39,11 @@ impl Protocol for Gossip {
         match message {
             Message::Rumours(updates) => {
                 for update in updates {
-                    self.take(from, update, true);
+                    self.accept(from, update, true);
                 }
             }
-            Message::Digest(known) => self.compare(from, &known),
-            Message::News(news) => self.hear_news(from, news),
+            Message::Digest(known) => self.on_digest(from, &known),
+            Message::News(news) => self.on_digest_response(from, news),
         }
     }
 
@@ -52,7 +52,7 @@ impl Protocol for Gossip {
     }
 
     fn read(&mut self, id: RequestId, _mode: ReadMode, query: Vec<u8>) {
-        self.read_here(id, &query);
+        self.read_local(id, &query);
     }
 
     fn read_result(&mut self, _id: RequestId, _result: Vec<u8>) {

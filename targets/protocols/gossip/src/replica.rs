@@ -50,7 +50,7 @@ impl Replica {
         if self.current.contains_key(&dot) {
             return;
         }
-        let overtaken = match &change {
+        let superseded = match &change {
             Change::Write { key, value, stamp } => self.write(*key, *value, *stamp, dot),
             Change::Element { set, element } => {
                 let is_new = self.sets.entry(set.clone()).or_default().insert(*element);
@@ -59,16 +59,16 @@ impl Replica {
             Change::Count { counter, total } => self.count(counter, *total, dot),
         };
         self.current.insert(dot, change);
-        if let Some(overtaken) = overtaken {
-            self.current.remove(&overtaken);
+        if let Some(superseded) = superseded {
+            self.current.remove(&superseded);
         }
     }
 
     /// Merges a register write: the later timestamp wins. Returns the superseded update.
     fn write(&mut self, key: u64, value: i64, stamp: Stamp, dot: Dot) -> Option<Dot> {
         let held = self.registers.get(&key);
-        let is_late = self.mutant != Some(Mutant::LastArrivalWins);
-        if held.is_some_and(|held| held.stamp > stamp && is_late) {
+        let compares_stamps = self.mutant != Some(Mutant::LastArrivalWins);
+        if held.is_some_and(|held| held.stamp > stamp && compares_stamps) {
             return Some(dot);
         }
         let new = Register { value, stamp, dot };
@@ -122,7 +122,7 @@ impl Replica {
 
     /// The contribution of `node` to each counter.
     #[must_use]
-    pub fn counted_by(&self, node: NodeId) -> BTreeMap<String, i64> {
+    pub fn totals_of(&self, node: NodeId) -> BTreeMap<String, i64> {
         let counts = self.counters.iter();
         counts
             .filter_map(|(name, counts)| Some((name.clone(), counts.get(&node)?.total)))
@@ -130,8 +130,8 @@ impl Replica {
     }
 
     /// The live updates in a range of dots.
-    pub fn current(&self, names: RangeInclusive<Dot>) -> impl Iterator<Item = Update> + '_ {
-        let current = self.current.range(names);
+    pub fn current(&self, dots: RangeInclusive<Dot>) -> impl Iterator<Item = Update> + '_ {
+        let current = self.current.range(dots);
         current.map(|(dot, change)| Update {
             dot: *dot,
             change: change.clone(),
@@ -202,9 +202,9 @@ mod tests {
         })
     }
 
-    type Shown = (Vec<(Option<i64>, Version)>, Vec<i64>, Vec<i64>);
+    type Observed = (Vec<(Option<i64>, Version)>, Vec<i64>, Vec<i64>);
 
-    fn shown(replica: &Replica) -> Shown {
+    fn observed(replica: &Replica) -> Observed {
         (
             (0..3).map(|key| replica.register(key)).collect(),
             replica.set(""),
@@ -219,7 +219,7 @@ mod tests {
     }
 
     /// The expected state, computed directly from all updates.
-    fn by_definition(updates: &[Update]) -> Shown {
+    fn by_definition(updates: &[Update]) -> Observed {
         let register = |wanted| {
             let writes = updates.iter().filter_map(|update| match update.change {
                 Change::Write { key, value, stamp } if key == wanted => Some((stamp, value)),
@@ -265,17 +265,17 @@ mod tests {
                 let Dot { origin, number } = update.dot;
                 (number ^ (u64::from(origin.0) << 32) ^ order).wrapping_mul(0x9E37_79B9_7F4A_7C15)
             };
-            prop_assert_eq!(shown(&merged(updates)), expected.clone());
+            prop_assert_eq!(observed(&merged(updates)), expected.clone());
             mixed.sort_by_key(place);
             let replica = merged(mixed);
-            prop_assert_eq!(shown(&replica), expected.clone());
+            prop_assert_eq!(observed(&replica), expected.clone());
             // Superseded updates are not needed.
-            prop_assert_eq!(shown(&merged(replica.all_current())), expected);
+            prop_assert_eq!(observed(&merged(replica.all_current())), expected);
         }
     }
 
     #[test]
-    fn only_what_counts_is_kept() {
+    fn superseded_updates_are_discarded() {
         let origin = NodeId(1);
         let counts = (1..=100).map(|number| Update {
             dot: Dot { origin, number },

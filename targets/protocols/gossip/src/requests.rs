@@ -12,7 +12,7 @@ use crate::mutants::Mutant;
 /// From its high bits to its low bits, an ID consists of the incarnation, a counter and the node.
 const NODE_BITS: u32 = u16::BITS;
 const COUNT_BITS: u32 = 27;
-const LIFE_BITS: u32 = i64::BITS - 1 - COUNT_BITS - NODE_BITS;
+const INCARNATION_BITS: u32 = i64::BITS - 1 - COUNT_BITS - NODE_BITS;
 
 impl Gossip {
     pub(crate) fn write(&mut self, id: RequestId, command: &[u8]) {
@@ -49,7 +49,7 @@ impl Gossip {
                 },
                 more,
             ) => {
-                let total = self.counted.entry(key.clone()).or_default();
+                let total = self.own_totals.entry(key.clone()).or_default();
                 *total = total.wrapping_add(more);
                 let total = *total;
                 self.change(id, Change::Count { counter: key, total }, done);
@@ -66,16 +66,16 @@ impl Gossip {
     /// the counter or the incarnation overflows its bits.
     fn next_id(&mut self) -> Option<i64> {
         self.ids += 1;
-        let life = match self.is(Mutant::IdsBeginAnew) {
+        let incarnation = match self.is(Mutant::IdsBeginAnew) {
             true => 0,
             false => self.incarnation.0,
         };
-        let is_left = self.ids < 1 << COUNT_BITS && life < 1 << LIFE_BITS;
-        let id = (life << COUNT_BITS | self.ids) << NODE_BITS | u64::from(self.id.0);
-        is_left.then_some(id.cast_signed())
+        let fits = self.ids < 1 << COUNT_BITS && incarnation < 1 << INCARNATION_BITS;
+        let id = (incarnation << COUNT_BITS | self.ids) << NODE_BITS | u64::from(self.id.0);
+        fits.then_some(id.cast_signed())
     }
 
-    pub(crate) fn read_here(&mut self, id: RequestId, query: &[u8]) {
+    pub(crate) fn read_local(&mut self, id: RequestId, query: &[u8]) {
         let answer = match Query::decode(query) {
             Err(_) => Some(Answer::Malformed),
             Ok(Query::Read { key }) => {

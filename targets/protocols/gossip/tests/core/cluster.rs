@@ -64,20 +64,20 @@ impl Act for GossipAct {
 
     fn message(message: &Message) -> Option<String> {
         Some(match message {
-            Message::Rumours(updates) => format!("rumours {}", joined(updates.iter().map(tell_update))),
-            Message::Digest(known) => format!("digest {}", tell_known(known)),
+            Message::Rumours(updates) => format!("rumours {}", joined(updates.iter().map(format_update))),
+            Message::Digest(known) => format!("digest {}", format_known(known)),
             Message::News(News {
                 updates,
                 known,
                 is_all,
                 digest,
             }) => {
-                let what = joined(updates.iter().map(tell_update));
+                let what = joined(updates.iter().map(format_update));
                 let more = if *is_all { "" } else { "; there is more" };
                 let digest = digest
                     .as_ref()
-                    .map(|known| format!("; digest {}", tell_known(known)));
-                let (known, digest) = (tell_known(known), digest.unwrap_or_default());
+                    .map(|known| format!("; digest {}", format_known(known)));
+                let (known, digest) = (format_known(known), digest.unwrap_or_default());
                 format!("news [{what}] up to {known}{more}{digest}")
             }
         })
@@ -90,11 +90,11 @@ impl Act for GossipAct {
             Order::Add { node, elements } => each(cluster, node.0, elements.iter().map(append)),
             Order::Count { node, deltas } => each(cluster, node.0, deltas.iter().map(count)),
             Order::Id(node) => each(cluster, node.0, [Step::Add(only(Kind::Ids), 1)]),
-            Order::Agree(node) => ask_for_agreement(cluster, node.0),
+            Order::Agree(node) => submit_unsupported(cluster, node.0),
             Order::Log(node) => {
                 let lines = cluster.synced(node.0).iter().map(|record| match record {
-                    Record::Update(update) => tell_update(update),
-                    Record::Known(known) => format!("known {}", tell_known(known)),
+                    Record::Update(update) => format_update(update),
+                    Record::Known(known) => format!("known {}", format_known(known)),
                 });
                 let lines: Vec<_> = lines.collect();
                 lines.into_iter().for_each(|line| cluster.tell(line));
@@ -103,7 +103,7 @@ impl Act for GossipAct {
                 for id in cluster.ids() {
                     let line = match cluster.core(id) {
                         None => "down".to_owned(),
-                        Some(core) if matches!(order, Order::Known) => tell_known(core.known()),
+                        Some(core) if matches!(order, Order::Known) => format_known(core.known()),
                         Some(core) => held(core),
                     };
                     cluster.tell(format!("{id}: {line}"));
@@ -130,7 +130,7 @@ fn each(cluster: &mut Cluster, node: NodeId, steps: impl IntoIterator<Item = Ste
     }
 }
 
-fn ask_for_agreement(cluster: &mut Cluster, node: NodeId) {
+fn submit_unsupported(cluster: &mut Cluster, node: NodeId) {
     let (key, from, to) = (7, 1, 2);
     let append = |element| Step::Append(only(Kind::Set), element);
     let commands = [
@@ -161,7 +161,7 @@ fn joined(lines: impl IntoIterator<Item = String>) -> String {
 }
 
 /// Formats an update with its dot: `n1.2 x7=5@3`, where 3 is the timestamp.
-fn tell_update(update: &Update) -> String {
+fn format_update(update: &Update) -> String {
     let change = match &update.change {
         Change::Write { key, value, stamp } => format!("x{key}={value}@{}", stamp.time()),
         Change::Element { element, .. } => format!("+{element}"),
@@ -171,7 +171,7 @@ fn tell_update(update: &Update) -> String {
 }
 
 /// Formats a digest as ranges per node: `{n1 1-7 9, n2 1}`.
-fn tell_known(known: &Known) -> String {
+fn format_known(known: &Known) -> String {
     let range = |range: &Range| match range.first == range.last {
         true => format!(" {}", range.first),
         false => format!(" {}-{}", range.first, range.last),

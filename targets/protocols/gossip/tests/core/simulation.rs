@@ -44,24 +44,24 @@ const LAST: [Op; 2 + KEYS as usize] = [
 ];
 
 #[derive(Default)]
-struct Crew {
+struct Workload {
     now_us: u64,
     ops: i64,
-    asked: [Option<Op>; THREADS],
+    pending: [Option<Op>; THREADS],
     /// How many reads of [`LAST`] each thread has completed.
     read: [usize; THREADS],
     /// The latest version of each register that each node has returned. `floors` has its value at each thread's
     /// invocation.
-    shown: BTreeMap<(usize, u64), u64>,
+    observed: BTreeMap<(usize, u64), u64>,
     floors: [u64; THREADS],
     added: BTreeSet<i64>,
     counted: i64,
     /// Increments with an unknown outcome.
-    maybe: i64,
+    indeterminate: i64,
     ids: BTreeSet<i64>,
     /// The first result of each final read.
     last: BTreeMap<usize, Answer>,
-    broken: Vec<String>,
+    violations: Vec<String>,
 }
 
 fn only(kind: Kind) -> Object {
@@ -69,10 +69,10 @@ fn only(kind: Kind) -> Object {
     Object { kind, key }
 }
 
-impl Crew {
+impl Workload {
     fn expect(&mut self, holds: bool, what: &str, found: &dyn Debug) {
         if !holds {
-            self.broken.push(format!("{what}: {found:?}"));
+            self.violations.push(format!("{what}: {found:?}"));
         }
     }
 
@@ -81,11 +81,11 @@ impl Crew {
     fn see(&mut self, thread: usize, key: u64, version: u64) {
         self.expect(
             version >= self.floors[thread],
-            "a node went back",
+            "non-monotonic read",
             &(thread, key, version),
         );
-        let shown = self.shown.entry((node(thread), key)).or_default();
-        *shown = version.max(*shown);
+        let observed = self.observed.entry((node(thread), key)).or_default();
+        *observed = version.max(*observed);
     }
 
     fn end(&mut self, thread: usize, op: Op, answer: &Answer) {
@@ -93,11 +93,13 @@ impl Crew {
             (Op::Add(element), Answer::Steps(_)) => {
                 self.added.insert(element);
             }
-            (Op::Count, Answer::Steps(_)) => (self.counted, self.maybe) = (self.counted + 1, self.maybe - 1),
+            (Op::Count, Answer::Steps(_)) => {
+                (self.counted, self.indeterminate) = (self.counted + 1, self.indeterminate - 1)
+            }
             (Op::Write(key), Answer::Written { version }) => {
                 self.expect(
                     version.0 > self.floors[thread],
-                    "a write came before what was there",
+                    "a write has an older version than an earlier read",
                     answer,
                 );
                 self.see(thread, key, version.0);
@@ -106,7 +108,7 @@ impl Crew {
             (Op::Id, Answer::Steps(contents)) => match contents[..] {
                 [Content::Number(id)] => {
                     let is_new = self.ids.insert(id);
-                    self.expect(is_new, "an id came twice", &id);
+                    self.expect(is_new, "duplicate id", &id);
                 }
                 _ => self.expect(false, "no id", answer),
             },
@@ -132,7 +134,7 @@ impl Crew {
                     self.expect(lost.is_empty(), "elements are lost", &lost);
                 }
                 [Content::Number(sum)] => {
-                    let possible = self.counted..=self.counted + self.maybe;
+                    let possible = self.counted..=self.counted + self.indeterminate;
                     self.expect(possible.contains(sum), "the sum is wrong", &(sum, &possible));
                 }
                 _ => self.expect(false, "neither a set nor a counter", answer),
@@ -147,7 +149,7 @@ fn node(thread: usize) -> usize {
     thread % usize::from(NODES)
 }
 
-impl Clients<ReadMode> for Crew {
+impl Clients<ReadMode> for Workload {
     fn threads(&self) -> usize {
         THREADS
     }
@@ -179,7 +181,7 @@ impl Clients<ReadMode> for Crew {
             QUIET_US..END_US => return None,
             _ => *LAST.get(self.read[thread])?,
         };
-        self.asked[thread] = Some(op);
+        self.pending[thread] = Some(op);
         let steps = |step: Step| Some(ClientRequest::Write(Command::Steps(vec![step]).encode()));
         let query = |query: Query| {
             Some(ClientRequest::Read {
@@ -188,12 +190,12 @@ impl Clients<ReadMode> for Crew {
             })
         };
         if let Op::Write(key) | Op::Read(key) = op {
-            self.floors[thread] = self.shown.get(&(node(thread), key)).copied().unwrap_or(0);
+            self.floors[thread] = self.observed.get(&(node(thread), key)).copied().unwrap_or(0);
         }
         match op {
             Op::Add(element) => steps(Step::Append(only(Kind::Set), element)),
             Op::Count => {
-                self.maybe += 1;
+                self.indeterminate += 1;
                 steps(Step::Add(only(Kind::Counter), 1))
             }
             Op::Write(key) => {
@@ -209,7 +211,7 @@ impl Clients<ReadMode> for Crew {
 
     fn complete(&mut self, thread: usize, now_us: u64, outcome: ClientOutcome) {
         self.now_us = now_us;
-        let op = self.asked[thread].take().expect("who is answered has asked");
+        let op = self.pending[thread].take().expect("a pending operation");
         if let ClientOutcome::Result { result, .. } = outcome {
             let answer = Answer::decode(&result).expect("the service's own answer");
             self.end(thread, op, &answer);
@@ -232,29 +234,26 @@ fn run(seed: u64, mutant: Option<Mutant>) -> (Vec<String>, u64) {
         rewrite_after_records: pick([10, 100, 20]),
         ..Options::default()
     };
-    let mut crew = Crew::default();
-    let outcome = simulate::<Gossip, _, _>(seed, &config, options, &Registers::new(), &mut crew);
+    let mut workload = Workload::default();
+    let outcome = simulate::<Gossip, _, _>(seed, &config, options, &Registers::new(), &mut workload);
     let failure = outcome.failure.map(|failure| format!("{failure:?}"));
-    crew.broken.extend(failure);
-    (crew.broken, outcome.stats.answers)
+    workload.violations.extend(failure);
+    (workload.violations, outcome.stats.answers)
 }
 
 #[test]
-fn clean_seeds_lose_nothing_and_end_equal() {
+fn replicas_converge_without_losing_updates() {
     let mut answers = 0;
     for seed in 0..cases(12) {
-        let (broken, answered) = run(seed, None);
-        assert_eq!(broken, [""; 0], "seed {seed}");
+        let (violations, answered) = run(seed, None);
+        assert_eq!(violations, [""; 0], "seed {seed}");
         answers += answered;
     }
-    assert!(
-        answers > 330 * cases(12),
-        "the seeds tested little: {answers} answers"
-    );
+    assert!(answers > 330 * cases(12), "only {answers} responses");
 }
 
 #[test]
-fn every_planted_bug_is_caught() {
+fn every_mutant_is_detected() {
     let pinned = [
         (Mutant::AckBeforeDisk, 34),
         (Mutant::CountsAdded, 0),
