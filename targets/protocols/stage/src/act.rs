@@ -71,11 +71,11 @@ pub trait Act: Sized {
 
     /// Formats a node's role: `leader in term 2`.
     fn stance(status: &Status) -> String {
-        let era = format!("term {}", status.term);
+        let term = format!("term {}", status.term);
         match (status.role, status.leader) {
-            (Role::Leader, _) => format!("leader in {era}"),
-            (role, Some(leader)) => format!("{} of {leader} in {era}", role.name()),
-            (role, None) => format!("{} in {era}", role.name()),
+            (Role::Leader, _) => format!("leader in {term}"),
+            (role, Some(leader)) => format!("{} of {leader} in {term}", role.name()),
+            (role, None) => format!("{} in {term}", role.name()),
         }
     }
 

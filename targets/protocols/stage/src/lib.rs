@@ -9,52 +9,52 @@
 //!
 //! | Module | Contents |
 //! |---|---|
-//! | `stage`, `post` | The cluster, with each node's clock, disk and state machine; the network |
+//! | `stage`, `network` | The cluster, with each node's clock, disk and state machine; the network |
 //! | `act` | The adapter that each protocol implements |
-//! | `orders` | Golden script commands and their runner |
-//! | `storm` | Random faults and a recovery check, for property tests |
+//! | `script` | Golden script commands and their runner |
+//! | `faults` | Random faults and a recovery check, for property tests |
 //! | `names`, `options` | State machines for tests; assertions about options |
 //! | [`simulation`] | Clients and assertions for tests in the simulator |
 
 mod act;
+mod faults;
 mod names;
+mod network;
 mod options;
-mod orders;
-mod post;
+mod script;
 pub mod simulation;
 mod stage;
-mod storm;
 
 pub use act::{Act, Event, NoOrder, refusal};
+pub use faults::{Calm, Weather, weather};
 pub use names::{Names, NoMachine, text};
+pub use network::{Envelope, Which};
 pub use options::assert_options;
-pub use orders::{Node, Storyboard, which};
-pub use post::{Envelope, Which};
+pub use script::{Node, ScriptRunner, which};
 pub use stage::{Answer, Stage, n};
-pub use storm::{Calm, Weather, weather};
 
 /// Generates a test for each golden script, and one that checks that all are listed:
-/// `scripts! { MyAct: first_script second_script }`. `scripts! { fn play: ... }` instead calls a function with each
+/// `scripts! { MyAct: first_script second_script }`. `scripts! { fn run_script: ... }` instead calls a function with each
 /// script's path.
 #[macro_export]
 macro_rules! scripts {
-    (fn $play:path: $($name:ident)*) => {
-        fn folder() -> std::path::PathBuf {
+    (fn $run_script:path: $($name:ident)*) => {
+        fn scripts_directory() -> std::path::PathBuf {
             std::path::PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/scripts")
         }
 
         $(
             #[test]
             fn $name() {
-                $play(&folder().join(stringify!($name)));
+                $run_script(&scripts_directory().join(stringify!($name)));
             }
         )*
 
         #[test]
         fn every_script_is_run() {
-            let files = std::fs::read_dir(folder()).expect("the folder of the scripts");
+            let files = std::fs::read_dir(scripts_directory()).expect("the scripts directory");
             let name = |file: std::fs::DirEntry| file.file_name().to_string_lossy().into_owned();
-            let mut found: Vec<_> = files.map(|file| name(file.expect("a readable folder"))).collect();
+            let mut found: Vec<_> = files.map(|file| name(file.expect("a readable directory"))).collect();
             found.sort_unstable();
             let mut run: Vec<&str> = vec![$(stringify!($name)),*];
             run.sort_unstable();
@@ -62,7 +62,7 @@ macro_rules! scripts {
         }
     };
     ($act:ty: $($name:ident)*) => {
-        $crate::scripts! { fn $crate::Storyboard<$act>::play: $($name)* }
+        $crate::scripts! { fn $crate::ScriptRunner<$act>::run_script: $($name)* }
     };
 }
 

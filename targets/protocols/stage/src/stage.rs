@@ -12,7 +12,7 @@ use splitbrain_consensus::{
 };
 
 use crate::act::{Act, Event, refusal};
-use crate::post::{Envelope, Post, Which};
+use crate::network::{Envelope, Network, Which};
 
 /// More deliveries than this in one call indicate a message loop.
 const DELIVERIES_MAX: usize = 10_000;
@@ -40,16 +40,16 @@ struct Node<A: Act> {
     /// Unsynced writes: the log position, the records, and whether they replace the log.
     unsynced: VecDeque<(u64, Vec<Record<A>>, bool)>,
     incarnation: u64,
-    life: Option<Life<A>>,
+    process: Option<Process<A>>,
 }
 
-struct Life<A: Act> {
+struct Process<A: Act> {
     core: A::Core,
     machine: A::Machine,
     /// Messages to send once the given log position is durable.
     held: VecDeque<(u64, Vec<Outgoing<Message<A>>>)>,
     persisted: u64,
-    last_told: Status,
+    last_status: Status,
 }
 
 /// The ID of node `number`.
@@ -64,22 +64,22 @@ pub struct Stage<A: Act> {
     voters: Vec<NodeId>,
     observers: Vec<NodeId>,
     nodes: BTreeMap<NodeId, Node<A>>,
-    post: Post<Message<A>>,
+    network: Network<Message<A>>,
     /// Whether records wait for [`sync`](Self::sync).
     pub sync_by_hand: bool,
     /// Whether the trace includes messages.
-    pub tells_messages: bool,
+    pub traces_messages: bool,
     requests: u64,
-    answers: BTreeMap<u64, Answer>,
-    story: Vec<String>,
+    responses: BTreeMap<u64, Answer>,
+    trace: Vec<String>,
     leaders: BTreeMap<u64, NodeId>,
     applied: BTreeMap<Version, Vec<u8>>,
 }
 
 /// The first word of the formatted message.
 fn kind<A: Act>(message: &Message<A>) -> String {
-    let told = A::message(message).unwrap_or_else(|| format!("{message:?}"));
-    told.split(' ').next().unwrap_or_default().to_owned()
+    let formatted = A::message(message).unwrap_or_else(|| format!("{message:?}"));
+    formatted.split(' ').next().unwrap_or_default().to_owned()
 }
 
 impl<A: Act> Stage<A> {
@@ -91,12 +91,12 @@ impl<A: Act> Stage<A> {
             voters: (1..=voters).map(NodeId).collect(),
             observers: (voters + 1..=voters + observers).map(NodeId).collect(),
             nodes: BTreeMap::new(),
-            post: Post::new(kind::<A>),
+            network: Network::new(kind::<A>),
             sync_by_hand: false,
-            tells_messages: true,
+            traces_messages: true,
             requests: 0,
-            answers: BTreeMap::new(),
-            story: Vec::new(),
+            responses: BTreeMap::new(),
+            trace: Vec::new(),
             leaders: BTreeMap::new(),
             applied: BTreeMap::new(),
         };
@@ -111,7 +111,7 @@ impl<A: Act> Stage<A> {
             synced: Vec::new(),
             unsynced: VecDeque::new(),
             incarnation: 0,
-            life: None,
+            process: None,
         };
         self.nodes.insert(id, node);
         self.start(id);
@@ -136,7 +136,7 @@ impl<A: Act> Stage<A> {
     /// The node's core; `None` while the node is down.
     #[must_use]
     pub fn core(&self, id: NodeId) -> Option<&A::Core> {
-        self.nodes[&id].life.as_ref().map(|life| &life.core)
+        self.nodes[&id].process.as_ref().map(|process| &process.core)
     }
 
     /// The status of a running node.
@@ -162,8 +162,8 @@ impl<A: Act> Stage<A> {
     /// The contents of a running node's state machine.
     #[must_use]
     pub fn state(&self, id: NodeId) -> String {
-        let life = self.nodes[&id].life.as_ref().expect("a running node");
-        crate::text(&life.machine.snapshot())
+        let process = self.nodes[&id].process.as_ref().expect("a running node");
+        crate::text(&process.machine.snapshot())
     }
 
     /// The records on the node's disk.
@@ -202,7 +202,7 @@ impl<A: Act> Stage<A> {
     /// The response to a request, if there is one yet.
     #[must_use]
     pub fn answer(&self, request: u64) -> Option<&Answer> {
-        self.answers.get(&request)
+        self.responses.get(&request)
     }
 
     /// The result of a request that must have succeeded.
@@ -211,7 +211,7 @@ impl<A: Act> Stage<A> {
     /// If it has no result.
     #[must_use]
     pub fn result(&self, request: u64) -> &str {
-        match self.answers.get(&request) {
+        match self.responses.get(&request) {
             Some(Answer::Result(result)) => result,
             other => panic!("request #{request} got {other:?}"),
         }
@@ -219,12 +219,12 @@ impl<A: Act> Stage<A> {
 
     /// Appends a line to the trace.
     pub fn tell(&mut self, line: String) {
-        self.story.push(line);
+        self.trace.push(line);
     }
 
     /// Takes the trace recorded since the last call.
     pub fn take_story(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.story)
+        std::mem::take(&mut self.trace)
     }
 
     // Time and messages.
@@ -267,7 +267,7 @@ impl<A: Act> Stage<A> {
 
     /// The messages in flight, oldest first.
     pub fn on_their_way(&mut self) -> &mut VecDeque<Envelope<Message<A>>> {
-        &mut self.post.on_their_way
+        &mut self.network.in_flight
     }
 
     /// Delivers all messages, including those sent in response.
@@ -281,12 +281,12 @@ impl<A: Act> Stage<A> {
     /// If the nodes keep exchanging messages indefinitely.
     pub fn deliver(&mut self, which: &Which) {
         for _ in 0..which.count.unwrap_or(DELIVERIES_MAX) {
-            let Some(envelope) = self.post.take(which) else {
+            let Some(envelope) = self.network.take(which) else {
                 return;
             };
             self.hand_over(envelope);
         }
-        assert!(which.count.is_some(), "the nodes talk in circles");
+        assert!(which.count.is_some(), "the nodes keep exchanging messages");
     }
 
     /// Delivers a message, unless the link is cut.
@@ -298,47 +298,47 @@ impl<A: Act> Stage<A> {
         if !A::DROPS_WHEN_SENT && self.is_cut(from, to) {
             return;
         }
-        if let Some(told) = A::message(&message).filter(|_| self.tells_messages) {
-            self.tell(format!("{from} to {to}: {told}"));
+        if let Some(formatted) = A::message(&message).filter(|_| self.traces_messages) {
+            self.tell(format!("{from} to {to}: {formatted}"));
         }
         self.input(to, |core| core.receive(from, message));
     }
 
     /// Delivers the messages that are in flight now, but not the responses to them.
     pub fn step(&mut self, which: &Which) {
-        for envelope in self.post.take_all(which) {
+        for envelope in self.network.take_all(which) {
             self.hand_over(envelope);
         }
     }
 
     /// Drops messages.
     pub fn lose(&mut self, which: &Which) {
-        for envelope in self.post.take_all(which) {
+        for envelope in self.network.take_all(which) {
             A::observe(self, envelope.to, Event::Misses(&envelope));
         }
     }
 
     /// Reverses the order of these messages, and moves them behind the others.
     pub fn reverse(&mut self, which: &Which) {
-        let meant = self.post.take_all(which);
-        assert!(!meant.is_empty(), "there is no such message to reorder");
-        self.post.on_their_way.extend(meant.into_iter().rev());
+        let selected = self.network.take_all(which);
+        assert!(!selected.is_empty(), "there is no such message to reorder");
+        self.network.in_flight.extend(selected.into_iter().rev());
     }
 
     /// Holds back these messages, including later ones, until [`release`](Self::release).
     pub fn hold(&mut self, which: Which) {
-        self.post.hold(which);
+        self.network.hold(which);
     }
 
     /// Releases all messages that were held back.
     pub fn release(&mut self) {
-        self.post.release();
+        self.network.release();
     }
 
     /// Whether the link from one node to another is cut.
     #[must_use]
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
-        self.post.is_cut(from, to)
+        self.network.is_cut(from, to)
     }
 
     fn send(&mut self, from: NodeId, messages: Vec<Outgoing<Message<A>>>) {
@@ -346,19 +346,19 @@ impl<A: Act> Stage<A> {
             let envelope = Envelope { from, to, message };
             A::observe(self, from, Event::Sends(&envelope));
             if !(A::DROPS_WHEN_SENT && self.is_cut(from, to)) {
-                self.post.send(envelope);
+                self.network.send(envelope);
             }
         }
     }
 
     /// Queues a duplicate of each matching message, behind all others.
     pub fn duplicate(&mut self, which: &Which) {
-        self.post.duplicate(which);
+        self.network.duplicate(which);
     }
 
     /// Cuts the link from `from` to `to`, in that direction only.
     pub fn cut(&mut self, from: NodeId, to: NodeId) {
-        self.post.cut(from, to);
+        self.network.cut(from, to);
     }
 
     /// Partitions these nodes from the rest. Links within each side are unaffected.
@@ -373,7 +373,7 @@ impl<A: Act> Stage<A> {
 
     /// Heals all links.
     pub fn heal(&mut self) {
-        self.post.heal();
+        self.network.heal();
     }
 
     // Hosts.
@@ -389,7 +389,7 @@ impl<A: Act> Stage<A> {
         };
         let options = self.options.clone();
         let node = self.node(id);
-        assert!(node.life.is_none(), "{id} is running");
+        assert!(node.process.is_none(), "{id} is running");
         node.incarnation += 1;
         let setup = Setup {
             id,
@@ -400,20 +400,20 @@ impl<A: Act> Stage<A> {
             options,
         };
         let core = A::Core::start(setup, node.synced.clone(), node.now);
-        node.life = Some(Life {
-            last_told: core.status(),
+        node.process = Some(Process {
+            last_status: core.status(),
             core,
             machine: A::Machine::default(),
             held: VecDeque::new(),
             persisted: 0,
         });
-        self.settle(id);
+        self.process_output(id);
     }
 
     /// Crashes a node. Only the first `torn` of its unsynced records survive.
     pub fn crash(&mut self, id: NodeId, torn: usize) {
         let node = self.node(id);
-        node.life = None;
+        node.process = None;
         let mut left = torn;
         for (_, records, replace) in std::mem::take(&mut node.unsynced) {
             if replace {
@@ -438,7 +438,7 @@ impl<A: Act> Stage<A> {
     /// Replaces the node's durable records and starts it from them.
     pub fn start_with(&mut self, id: NodeId, records: Vec<Record<A>>) {
         let node = self.node(id);
-        node.life = None;
+        node.process = None;
         node.unsynced.clear();
         node.synced = records;
         self.start(id);
@@ -455,35 +455,35 @@ impl<A: Act> Stage<A> {
             node.synced.extend(records);
             position = Some(at);
         }
-        let (Some(position), Some(life)) = (position, &mut node.life) else {
+        let (Some(position), Some(process)) = (position, &mut node.process) else {
             return;
         };
-        life.persisted = position;
+        process.persisted = position;
         let mut released = Vec::new();
-        while let Some((_, messages)) = life.held.pop_front_if(|(held, _)| *held <= position) {
+        while let Some((_, messages)) = process.held.pop_front_if(|(held, _)| *held <= position) {
             released.extend(messages);
         }
-        life.core.persisted(position);
+        process.core.persisted(position);
         A::observe(self, id, Event::Synced);
         self.send(id, released);
-        self.settle(id);
+        self.process_output(id);
     }
 
     /// Ticks a running node, applies `input` to its core, and processes the output.
     pub fn input(&mut self, id: NodeId, input: impl FnOnce(&mut A::Core)) {
         let node = self.node(id);
-        if let Some(life) = &mut node.life {
-            life.core.tick(node.now);
-            input(&mut life.core);
-            self.settle(id);
+        if let Some(process) = &mut node.process {
+            process.core.tick(node.now);
+            input(&mut process.core);
+            self.process_output(id);
         }
     }
 
     /// Processes the core's output until there is none left.
-    fn settle(&mut self, id: NodeId) {
-        while let Some(life) = &mut self.node(id).life {
-            let ready = life.core.ready();
-            self.tell_changes(id);
+    fn process_output(&mut self, id: NodeId) {
+        while let Some(process) = &mut self.node(id).process {
+            let ready = process.core.ready();
+            self.trace_changes(id);
             if ready.is_empty() {
                 return A::observe(self, id, Event::Settled);
             }
@@ -499,28 +499,29 @@ impl<A: Act> Stage<A> {
             let write = (ready.position, ready.records, ready.replace_log);
             self.node(id).unsynced.push_back(write);
         }
-        if let Some(life) = &mut self.node(id).life {
-            if ready.position > life.persisted {
-                life.held.push_back((ready.position, ready.messages_after));
+        if let Some(process) = &mut self.node(id).process {
+            if ready.position > process.persisted {
+                process.held.push_back((ready.position, ready.messages_after));
             } else {
                 self.send(id, ready.messages_after);
             }
         }
         for effect in ready.effects {
-            self.carry_out_effect(id, effect);
+            self.handle_effect(id, effect);
         }
         if wrote && !self.sync_by_hand {
             self.sync(id);
         }
     }
 
-    fn carry_out_effect(&mut self, id: NodeId, effect: Effect) {
-        let Some(life) = &mut self.node(id).life else {
+    fn handle_effect(&mut self, id: NodeId, effect: Effect) {
+        let Some(process) = &mut self.node(id).process else {
             return;
         };
         match effect {
             Effect::Restore { snapshot, version } => {
-                life.machine
+                process
+                    .machine
                     .restore(&snapshot)
                     .expect("a snapshot of this service");
                 let (place, held) = (A::place(version), crate::text(&snapshot));
@@ -531,23 +532,23 @@ impl<A: Act> Stage<A> {
                 origin,
                 command,
             } => {
-                let result = life.machine.apply(version, &command);
+                let result = process.machine.apply(version, &command);
                 let taken = origin.filter(|_| A::Core::TAKES_RESULTS);
                 if let Some(request) = taken {
-                    life.core.read_result(request, result.clone());
+                    process.core.read_result(request, result.clone());
                 }
-                self.note_applied(id, version, &command);
+                self.record_applied(id, version, &command);
                 let (origin, result) = (origin.filter(|_| taken.is_none()), A::result(&result));
                 if let Some(request) = origin {
-                    self.note_answer(id, request, Answer::Result(result));
+                    self.record_response(id, request, Answer::Result(result));
                 }
             }
             Effect::Read { id: request, query } => {
-                let result = life.machine.query(&query);
+                let result = process.machine.query(&query);
                 if request.node == id && !A::Core::TAKES_RESULTS {
-                    self.note_answer(id, request, Answer::Result(A::result(&result)));
+                    self.record_response(id, request, Answer::Result(A::result(&result)));
                 } else {
-                    life.core.read_result(request, result);
+                    process.core.read_result(request, result);
                 }
             }
             Effect::Answer {
@@ -560,20 +561,20 @@ impl<A: Act> Stage<A> {
                 if served_by != id {
                     result += &format!(", says {served_by}");
                 }
-                self.note_answer(id, request, Answer::Result(result));
+                self.record_response(id, request, Answer::Result(result));
             }
             Effect::Refuse { id: request, refusal } => {
-                self.note_answer(id, request, Answer::Refused(refusal));
+                self.record_response(id, request, Answer::Refused(refusal));
             }
             Effect::TakeSnapshot { version } => {
-                let snapshot = life.machine.snapshot();
-                life.core.snapshot_taken(version, snapshot);
+                let snapshot = process.machine.snapshot();
+                process.core.snapshot_taken(version, snapshot);
                 self.tell(format!("  {id} takes a snapshot of {}", A::place(version)));
             }
         }
     }
 
-    fn note_applied(&mut self, id: NodeId, version: Version, command: &[u8]) {
+    fn record_applied(&mut self, id: NodeId, version: Version, command: &[u8]) {
         let place = A::place(version);
         self.tell(format!("  {id} applies {place} {}", A::applied(command)));
         let first = self.applied.entry(version).or_insert_with(|| command.to_vec());
@@ -583,7 +584,7 @@ impl<A: Act> Stage<A> {
         );
     }
 
-    fn note_answer(&mut self, id: NodeId, request: RequestId, answer: Answer) {
+    fn record_response(&mut self, id: NodeId, request: RequestId, answer: Answer) {
         assert_eq!(request.node, id, "answers are for clients of this node");
         let seq = request.seq;
         assert!(
@@ -591,23 +592,23 @@ impl<A: Act> Stage<A> {
             "#{seq} predates a restart"
         );
         // A write with an unknown outcome may still take effect after its client has gone.
-        if !A::IS_STRICT && self.answers.get(&seq) == Some(&Answer::Refused(Refusal::Unknown)) {
+        if !A::IS_STRICT && self.responses.get(&seq) == Some(&Answer::Refused(Refusal::Unknown)) {
             return;
         }
         self.tell(match &answer {
             Answer::Result(result) => format!("  {id} answers #{seq} {result}"),
             Answer::Refused(why) => format!("  {id} refuses #{seq}: {}", refusal(*why)),
         });
-        let earlier = self.answers.insert(seq, answer);
+        let earlier = self.responses.insert(seq, answer);
         assert_eq!(earlier, None, "request #{seq} was answered twice");
     }
 
-    fn tell_changes(&mut self, id: NodeId) {
-        let Some(life) = &mut self.node(id).life else {
+    fn trace_changes(&mut self, id: NodeId) {
+        let Some(process) = &mut self.node(id).process else {
             return;
         };
-        let after = life.core.status();
-        let before = std::mem::replace(&mut life.last_told, after);
+        let after = process.core.status();
+        let before = std::mem::replace(&mut process.last_status, after);
         if after.role == Role::Leader {
             let first = *self.leaders.entry(after.term).or_insert(id);
             assert!(

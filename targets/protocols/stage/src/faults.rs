@@ -84,12 +84,12 @@ impl<A: Act> Stage<A> {
         }
     }
 
-    /// Stops the faults, then asserts that a write succeeds and all nodes converge. In each round `whom` chooses the
+    /// Stops the faults, then asserts that a write succeeds and all nodes converge. In each round `choose_node` chooses the
     /// node to send a write to, if any. Its last argument is true if no write is pending.
     ///
     /// # Panics
     /// If no write succeeds in time, or the nodes do not converge.
-    pub fn calm_down(&mut self, calm: Calm, whom: impl Fn(&Self, u32, bool) -> Option<NodeId>) {
+    pub fn calm_down(&mut self, calm: Calm, choose_node: impl Fn(&Self, u32, bool) -> Option<NodeId>) {
         self.sync_by_hand = false;
         for id in self.ids() {
             if self.core(id).is_none() {
@@ -104,14 +104,14 @@ impl<A: Act> Stage<A> {
             if matches!(answer, Some(Answer::Result(_))) {
                 break;
             }
-            if let Some(node) = whom(self, round, write.is_none() || answer.is_some()) {
+            if let Some(node) = choose_node(self, round, write.is_none() || answer.is_some()) {
                 write = Some(self.write(node, "end=1"));
             }
         }
         let answer = write.and_then(|write| self.answer(write));
         assert!(
             matches!(answer, Some(Answer::Result(_))),
-            "nobody is served: {answer:?}"
+            "no write succeeded: {answer:?}"
         );
         (0..calm.until_equal).for_each(|_| self.pass_round());
         let states: Vec<_> = self.ids().into_iter().map(|id| self.state(id)).collect();

@@ -51,8 +51,8 @@ impl Which {
 
 /// The messages in flight and the links that are cut.
 #[derive(Debug)]
-pub(crate) struct Post<M> {
-    pub(crate) on_their_way: VecDeque<Envelope<M>>,
+pub(crate) struct Network<M> {
+    pub(crate) in_flight: VecDeque<Envelope<M>>,
     cut: BTreeSet<(NodeId, NodeId)>,
     /// Filters for the messages to hold back until they are released.
     holds: Vec<Which>,
@@ -61,10 +61,10 @@ pub(crate) struct Post<M> {
     kind: fn(&M) -> String,
 }
 
-impl<M: Clone> Post<M> {
+impl<M: Clone> Network<M> {
     pub(crate) fn new(kind: fn(&M) -> String) -> Self {
         Self {
-            on_their_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             cut: BTreeSet::new(),
             holds: Vec::new(),
             held: Vec::new(),
@@ -72,7 +72,7 @@ impl<M: Clone> Post<M> {
         }
     }
 
-    fn is_meant(&self, which: &Which, envelope: &Envelope<M>) -> bool {
+    fn matches(&self, which: &Which, envelope: &Envelope<M>) -> bool {
         which.from.is_none_or(|from| from == envelope.from)
             && which.to.is_none_or(|to| to == envelope.to)
             && which
@@ -82,43 +82,43 @@ impl<M: Clone> Post<M> {
     }
 
     pub(crate) fn send(&mut self, envelope: Envelope<M>) {
-        match self.holds.iter().any(|which| self.is_meant(which, &envelope)) {
+        match self.holds.iter().any(|which| self.matches(which, &envelope)) {
             true => self.held.push(envelope),
-            false => self.on_their_way.push_back(envelope),
+            false => self.in_flight.push_back(envelope),
         }
     }
 
     pub(crate) fn hold(&mut self, which: Which) {
-        let meant = self.take_all(&which);
-        self.held.extend(meant);
+        let selected = self.take_all(&which);
+        self.held.extend(selected);
         self.holds.push(which);
     }
 
     pub(crate) fn release(&mut self) {
         self.holds.clear();
-        self.on_their_way.extend(self.held.drain(..));
+        self.in_flight.extend(self.held.drain(..));
     }
 
     /// Removes and returns the first matching message.
     pub(crate) fn take(&mut self, which: &Which) -> Option<Envelope<M>> {
-        let mut all = self.on_their_way.iter();
-        let at = all.position(|envelope| self.is_meant(which, envelope))?;
-        self.on_their_way.remove(at)
+        let mut all = self.in_flight.iter();
+        let at = all.position(|envelope| self.matches(which, envelope))?;
+        self.in_flight.remove(at)
     }
 
     pub(crate) fn take_all(&mut self, which: &Which) -> Vec<Envelope<M>> {
-        let meant = std::iter::from_fn(|| self.take(which));
-        meant.take(which.count.unwrap_or(usize::MAX)).collect()
+        let selected = std::iter::from_fn(|| self.take(which));
+        selected.take(which.count.unwrap_or(usize::MAX)).collect()
     }
 
     pub(crate) fn duplicate(&mut self, which: &Which) {
-        let meant = self
-            .on_their_way
+        let selected = self
+            .in_flight
             .iter()
-            .filter(|envelope| self.is_meant(which, envelope));
-        let copies: Vec<_> = meant.cloned().collect();
+            .filter(|envelope| self.matches(which, envelope));
+        let copies: Vec<_> = selected.cloned().collect();
         assert!(!copies.is_empty(), "there is no such message to duplicate");
-        self.on_their_way.extend(copies);
+        self.in_flight.extend(copies);
     }
 
     pub(crate) fn cut(&mut self, from: NodeId, to: NodeId) {

@@ -117,7 +117,7 @@ enum Order {
     State,
 }
 
-const ORDERS: &[&str] = &[
+const COMMANDS: &[&str] = &[
     "cluster",
     "run",
     "quiet",
@@ -140,28 +140,28 @@ const ORDERS: &[&str] = &[
 ];
 
 /// Runs one golden script.
-pub struct Storyboard<A: Act> {
+pub struct ScriptRunner<A: Act> {
     stage: Option<Stage<A>>,
 }
 
-impl<A: Act> Storyboard<A> {
+impl<A: Act> ScriptRunner<A> {
     /// Runs a script and compares its trace with the expected output in the file.
     ///
     /// # Panics
     /// If they differ.
-    pub fn play(script: &Path) {
-        let mut board = Self { stage: None };
-        if let Err(error) = goldenscript::run(&mut board, script) {
+    pub fn run_script(script: &Path) {
+        let mut runner = Self { stage: None };
+        if let Err(error) = goldenscript::run(&mut runner, script) {
             panic!("{error}");
         }
     }
 }
 
-impl<A: Act> Runner for Storyboard<A> {
+impl<A: Act> Runner for ScriptRunner<A> {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _context: &Context) -> Result<String, Box<dyn Error>> {
-        if !ORDERS.contains(&command.name.as_str()) {
+        if !COMMANDS.contains(&command.name.as_str()) {
             let order = A::Order::try_from(command)?;
             let stage = self.stage.as_mut().ok_or("there is no cluster yet")?;
             A::carry_out(stage, &order);
@@ -208,9 +208,9 @@ fn carry_out<A: Act>(stage: &mut Stage<A>, order: &Order) -> Result<(), Box<dyn 
         Order::Cluster { .. } => {}
         Order::Run(ms) => stage.run_ms(*ms),
         Order::Quiet(ms) => {
-            stage.tells_messages = false;
+            stage.traces_messages = false;
             stage.run_ms(*ms);
-            stage.tells_messages = true;
+            stage.traces_messages = true;
         }
         Order::Advance { ms, nodes } if nodes.is_empty() => stage.advance_ms(*ms, &stage.ids()),
         Order::Advance { ms, nodes } => stage.advance_ms(*ms, &ids(nodes)),
