@@ -25,7 +25,7 @@ pub(crate) fn resolve(
     limits: &Limits,
     check: &dyn Fn(&Observed, &[Level]) -> Report,
 ) {
-    let mut open = report.those(Standing::Undecided);
+    let mut open = report.levels_with(Standing::Undecided);
     open.retain(|level| level.isolation != Isolation::ReadUncommitted);
     if !is_plain(txns) || open.is_empty() || observed.ambiguous.is_empty() {
         return;
@@ -36,7 +36,7 @@ pub(crate) fn resolve(
     let is_shown = observed.is_shown.clone();
     let mut choice = vec![0; candidates.len()];
     // For each level, an anomaly of the likeliest choice, as long as every choice so far violates the level.
-    let mut broken: Vec<(Level, Anomaly)> = Vec::new();
+    let mut violated: Vec<(Level, Anomaly)> = Vec::new();
     let mut is_first = true;
     loop {
         observed.is_shown.clone_from(&is_shown);
@@ -58,14 +58,14 @@ pub(crate) fn resolve(
                         .clone(),
                 ))
             };
-            broken = open.iter().filter_map(of).collect();
+            violated = open.iter().filter_map(of).collect();
         }
-        broken.retain(|(level, _)| found.standing(*level) == Some(Standing::Broken));
-        for level in found.those(Standing::Held) {
+        violated.retain(|(level, _)| found.standing(*level) == Some(Standing::Broken));
+        for level in found.levels_with(Standing::Held) {
             decide(report, level, Standing::Held);
             open.retain(|other| *other != level);
         }
-        if open.is_empty() || !is_complete || limits.look(0).is_err() {
+        if open.is_empty() || !is_complete || limits.check(0).is_err() {
             return;
         }
         let Some(next) = (0..choice.len()).find(|at| choice[*at] + 1 < candidates[*at].len()) else {
@@ -74,8 +74,8 @@ pub(crate) fn resolve(
         choice[..next].fill(0);
         choice[next] += 1;
     }
-    let weakest = Level::weakest(&broken.iter().map(|(level, _)| *level).collect::<Vec<_>>());
-    for (level, example) in broken {
+    let weakest = Level::weakest(&violated.iter().map(|(level, _)| *level).collect::<Vec<_>>());
+    for (level, example) in violated {
         decide(report, level, Standing::Broken);
         if weakest.contains(&level) {
             let steps = example.steps.join("; ");
@@ -83,9 +83,12 @@ pub(crate) fn resolve(
                 "some values were written more than once, and whichever of those writes were read, {level} is violated; for example, {steps}"
             );
             let kind = AnomalyKind::against(level.isolation);
-            report
-                .anomalies
-                .push(Anomaly::told(kind, level.order, &example.calls, sentence));
+            report.anomalies.push(Anomaly::with_explanation(
+                kind,
+                level.order,
+                &example.calls,
+                sentence,
+            ));
         }
     }
     report

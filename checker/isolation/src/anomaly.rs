@@ -144,7 +144,7 @@ pub struct Anomaly {
 
 impl Anomaly {
     /// An anomaly that is not a cycle, with a one-sentence explanation.
-    pub(crate) fn told(kind: AnomalyKind, order: Order, calls: &[u32], sentence: String) -> Self {
+    pub(crate) fn with_explanation(kind: AnomalyKind, order: Order, calls: &[u32], sentence: String) -> Self {
         Self {
             kind,
             order,
@@ -199,12 +199,13 @@ pub(crate) struct Anomalies(pub(crate) Vec<Anomaly>);
 
 impl Anomalies {
     /// Records an instance. The explanation is built only for the first of each name.
-    pub(crate) fn note(&mut self, kind: AnomalyKind, calls: &[u32], tell: impl FnOnce() -> String) {
+    pub(crate) fn note(&mut self, kind: AnomalyKind, calls: &[u32], explain: impl FnOnce() -> String) {
         if let Some(found) = self.0.iter_mut().find(|found| found.kind == kind) {
             found.count += 1;
             return;
         }
-        self.0.push(Anomaly::told(kind, Order::Free, calls, tell()));
+        self.0
+            .push(Anomaly::with_explanation(kind, Order::Free, calls, explain()));
     }
 
     /// Records an instance, and increments the count of its name.

@@ -24,11 +24,11 @@ pub fn check_level(calls: &Calls, level: Level, options: &Options) -> Result<Rep
     check(calls, &[level], options)
 }
 
-fn check(calls: &Calls, wanted: &[Level], options: &Options) -> Result<Report, BadCall> {
+fn check(calls: &Calls, requested: &[Level], options: &Options) -> Result<Report, BadCall> {
     let limits = Limits::new(options);
     // Look for counters only if the history is rejected, so that all other histories are read once.
-    check_traceable(calls, wanted, &limits).or_else(|bad| match counters::are_in(calls) {
-        true => counters::check(calls, wanted, &limits),
+    check_traceable(calls, requested, &limits).or_else(|bad| match counters::are_in(calls) {
+        true => counters::check(calls, requested, &limits),
         false => Err(bad),
     })
 }

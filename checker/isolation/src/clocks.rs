@@ -10,7 +10,7 @@ use crate::csr::Lists;
 use crate::edges::Pair;
 use crate::facts::{Facts, Seen, Version};
 use crate::graph::{Graph, Kind, Kinds};
-use crate::limits::{Limits, Spent};
+use crate::limits::{LimitExceeded, Limits};
 use crate::numbers::NONE;
 
 /// A transaction that read a version although it follows the writer of a later one.
@@ -22,7 +22,7 @@ pub(crate) struct Missed {
 
 /// The result of the inference.
 #[derive(Debug, Default)]
-pub(crate) struct Concluded {
+pub(crate) struct Inferred {
     pub(crate) pairs: Vec<Pair>,
     /// Some of the reads that contradict the known version order.
     pub(crate) missed: Vec<Missed>,
@@ -33,7 +33,7 @@ pub(crate) struct Concluded {
 /// The maximum number of contradictions that are reported.
 const MISSED_MAX: usize = 64;
 
-impl Concluded {
+impl Inferred {
     /// Records that `reader` saw the version `seen`, and follows the writer of `before`.
     pub(crate) fn add(&mut self, facts: &Facts, reader: u32, seen: Version, before: Version) {
         if before.version == seen.version || facts.is_after(seen, before) {
@@ -189,24 +189,24 @@ impl Chains {
 ///
 /// # Errors
 /// If a limit is reached.
-pub(crate) fn conclude(
+pub(crate) fn infer(
     facts: &Facts,
     graph: &Graph,
     kinds: Kinds,
     which: Which,
     forward: bool,
     limits: &Limits,
-) -> Result<Concluded, Spent> {
-    limits.look(graph.len() * size_of::<Clock>())?;
+) -> Result<Inferred, LimitExceeded> {
+    limits.check(graph.len() * size_of::<Clock>())?;
     let order = graph.order(kinds).expect("there is no cycle");
     let chains = Chains::cover(facts, graph, kinds, &order);
     let writes = Writes::of(facts, graph, &chains);
-    let mut concluded = Concluded::default();
+    let mut inferred = Inferred::default();
     let mut clocks: Vec<Clock> = vec![[0; LANES]; graph.len()];
     for first in (0..chains.count).step_by(LANES) {
-        limits.look(0)?;
+        limits.check(0)?;
         clocks.fill([0; LANES]);
-        concluded.work += graph.len() + graph.edges();
+        inferred.work += graph.len() + graph.edges();
         for node in &order {
             let mut clock = clocks[*node as usize];
             if let Some(lane) = lane(chains.of[*node as usize], first) {
@@ -230,15 +230,15 @@ pub(crate) fn conclude(
             first,
             clocks: &clocks,
         };
-        part.readers(which, &mut concluded);
+        part.readers(which, &mut inferred);
         if forward {
-            part.overwritten(&mut concluded);
+            part.overwritten(&mut inferred);
         }
-        if !concluded.missed.is_empty() {
+        if !inferred.missed.is_empty() {
             break;
         }
     }
-    Ok(concluded)
+    Ok(inferred)
 }
 
 fn lane(chain: u32, first: u32) -> Option<usize> {
@@ -257,7 +257,7 @@ struct Part<'a> {
 }
 
 impl Part<'_> {
-    fn readers(&self, which: Which, concluded: &mut Concluded) {
+    fn readers(&self, which: Which, inferred: &mut Inferred) {
         for txn in 0..self.facts.len() as u32 {
             let clock = &self.clocks[self.graph.reads_at(txn) as usize];
             if *clock == [0; LANES] {
@@ -280,7 +280,7 @@ impl Part<'_> {
                     };
                     if known.is_none_or(|known| last.place > known[lane]) {
                         let version = last.version;
-                        concluded.add(self.facts, txn, *of, Version { version, ..*of });
+                        inferred.add(self.facts, txn, *of, Version { version, ..*of });
                     }
                 }
             }
@@ -288,7 +288,7 @@ impl Part<'_> {
     }
 
     /// Finds the versions that follow each version in these chains.
-    fn overwritten(&self, concluded: &mut Concluded) {
+    fn overwritten(&self, inferred: &mut Inferred) {
         for key in 0..self.facts.writers.len() as u32 {
             let (writers, fixed) = (
                 self.facts.writers.of(key as usize),
@@ -307,7 +307,7 @@ impl Part<'_> {
                     };
                     let next = later.partition_point(is_before);
                     if let Some(next) = later.get(next).filter(|next| next.version != version) {
-                        concluded.pairs.push(Pair {
+                        inferred.pairs.push(Pair {
                             key,
                             before: version,
                             after: next.version,

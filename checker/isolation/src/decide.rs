@@ -11,12 +11,12 @@ use std::cmp::Reverse;
 use splitbrain_checker::sort::SortByInts;
 
 use crate::anomaly::AnomalyKind;
-use crate::clocks::{Missed, Which, conclude};
+use crate::clocks::{Missed, Which, infer};
 use crate::edges::{Pair, Reads, graph};
 use crate::facts::{Facts, Version};
 use crate::graph::{Graph, Kind, Kinds, Paths, Steps};
 use crate::level::{Isolation, Level, Order};
-use crate::limits::{Limits, Spent};
+use crate::limits::{LimitExceeded, Limits};
 use crate::numbers::NONE;
 use crate::serial_order;
 use crate::weak::direct;
@@ -41,7 +41,7 @@ pub(crate) struct Cycle {
 pub(crate) enum Found {
     Held,
     /// With one cycle for each strongly connected component, up to a limit.
-    Broken(Vec<Cycle>),
+    Violated(Vec<Cycle>),
     Undecided,
 }
 
@@ -79,7 +79,7 @@ fn forbidden(level: Level) -> Kinds {
 }
 
 /// The checker of levels for one set of facts.
-pub(crate) struct Judge<'f> {
+pub(crate) struct LevelChecker<'f> {
     facts: &'f Facts,
     limits: &'f Limits,
     work: Cell<usize>,
@@ -87,7 +87,7 @@ pub(crate) struct Judge<'f> {
     commits: Option<RefCell<Vec<u32>>>,
 }
 
-impl<'f> Judge<'f> {
+impl<'f> LevelChecker<'f> {
     pub(crate) fn new(facts: &'f Facts, limits: &'f Limits) -> Self {
         Self {
             facts,
@@ -105,12 +105,11 @@ impl<'f> Judge<'f> {
     }
 
     /// The transactions that are on any cycle.
-    pub(crate) fn knotted(&self) -> Vec<u32> {
+    pub(crate) fn cyclic_txns(&self) -> Vec<u32> {
         let kinds = forbidden(Level::STRICT);
         let graph = graph(self.facts, &[], kinds, Reads::Last);
-        let knots = graph.knots(kinds);
-        knots
-            .into_iter()
+        let sccs = graph.sccs(kinds);
+        sccs.into_iter()
             .flatten()
             .filter_map(|node| graph.txn(node))
             .collect()
@@ -118,7 +117,7 @@ impl<'f> Judge<'f> {
 
     pub(crate) fn decide(&self, level: Level) -> Found {
         self.work.set(0);
-        if self.limits.look(self.facts.graph_bytes()).is_err() {
+        if self.limits.check(self.facts.graph_bytes()).is_err() {
             return Found::Undecided;
         }
         let found = match level.isolation {
@@ -133,8 +132,8 @@ impl<'f> Judge<'f> {
             }
             Isolation::ReadCommitted => Ok(self.flow(self.facts, level)),
             Isolation::MonotonicAtomicView | Isolation::ReadAtomic | Isolation::Causal => self.views(level),
-            _ => match self.as_they_came(level) {
-                Some(whole) => Ok(self.held(&whole, &[], level)),
+            _ => match self.in_history_order(level) {
+                Some(full) => Ok(self.held(&full, &[], level)),
                 None => self.search(self.facts, Vec::new(), level),
             },
         };
@@ -146,13 +145,13 @@ impl<'f> Judge<'f> {
         let graph = graph(facts, &[], forbidden(level), Reads::Last);
         match cycles(facts, &graph, level, &[]) {
             cycles if cycles.is_empty() => self.held(facts, &[], level),
-            cycles => Found::Broken(cycles),
+            cycles => Found::Violated(cycles),
         }
     }
 
     /// Checks a level that sets the oldest version a read may see. It holds if the implied version order creates no
     /// cycle.
-    fn views(&self, level: Level) -> Result<Found, Spent> {
+    fn views(&self, level: Level) -> Result<Found, LimitExceeded> {
         let kinds = forbidden(level);
         let sees = Kinds::of(&[Kind::WriteRead]).and(kinds_of(level.order));
         let is_causal = level.isolation == Isolation::Causal;
@@ -160,13 +159,13 @@ impl<'f> Judge<'f> {
             let reads = if is_causal { Reads::All } else { Reads::Last };
             graph(self.facts, &[], kinds, reads)
         };
-        let concluded = if is_causal {
+        let inferred = if is_causal {
             let seen = seen();
             let known = cycles(self.facts, &seen, level, &[]);
             if !known.is_empty() {
-                return Ok(Found::Broken(known));
+                return Ok(Found::Violated(known));
             }
-            conclude(self.facts, &seen, sees, Which::All, false, self.limits)?
+            infer(self.facts, &seen, sees, Which::All, false, self.limits)?
         } else {
             direct(self.facts, level, self.limits)?
         };
@@ -175,35 +174,40 @@ impl<'f> Judge<'f> {
                 .order(kinds)
                 .is_some()
         };
-        if concluded.missed.is_empty() && is_kept(&concluded.pairs) {
-            return Ok(self.held(self.facts, &concluded.pairs, level));
+        if inferred.missed.is_empty() && is_kept(&inferred.pairs) {
+            return Ok(self.held(self.facts, &inferred.pairs, level));
         }
         // The level is violated. Prefer a cycle that needs no inference.
         let seen = seen();
         let known = cycles(self.facts, &seen, level, &[]);
         if !known.is_empty() {
-            return Ok(Found::Broken(known));
+            return Ok(Found::Violated(known));
         }
-        if !concluded.missed.is_empty() {
+        if !inferred.missed.is_empty() {
             let cycle = |missed: &Missed| miss(self.facts, &seen, sees, *missed, level, &[]);
-            return Ok(Found::Broken(concluded.missed.iter().map(cycle).collect()));
+            return Ok(Found::Violated(inferred.missed.iter().map(cycle).collect()));
         }
         let mut pairs = Vec::new();
-        merge(&mut pairs, concluded.pairs);
+        merge(&mut pairs, inferred.pairs);
         let graph = graph(self.facts, &pairs, kinds, Reads::Last);
-        Ok(Found::Broken(cycles(self.facts, &graph, level, &pairs)))
+        Ok(Found::Violated(cycles(self.facts, &graph, level, &pairs)))
     }
 
     /// Infers version orders from `pairs` and the level, until there is a contradiction or a fixed point.
-    fn settle(&self, facts: &Facts, pairs: &mut Vec<Pair>, level: Level) -> Result<Vec<Cycle>, Spent> {
+    fn settle(
+        &self,
+        facts: &Facts,
+        pairs: &mut Vec<Pair>,
+        level: Level,
+    ) -> Result<Vec<Cycle>, LimitExceeded> {
         let kinds = forbidden(level);
         let is_ordered = facts.is_ordered();
         loop {
-            self.limits.look(facts.graph_bytes())?;
+            self.limits.check(facts.graph_bytes())?;
             let graph = of_level(graph(facts, pairs, forbidden(level), Reads::Last), level);
             self.work.set(self.work.get() + graph.len() + graph.edges());
             if self.work.get() > WORK_MAX + WORK_PER_TXN * facts.len() {
-                return Err(self.limits.stop(Spent::Work));
+                return Err(self.limits.stop(LimitExceeded::Work));
             }
             let known = cycles(facts, &graph, level, pairs);
             let is_parallel = level.isolation == Isolation::ParallelSnapshotIsolation;
@@ -214,7 +218,7 @@ impl<'f> Judge<'f> {
                 Isolation::CursorStability => Which::Updates,
                 _ => Which::All,
             };
-            let found = conclude(facts, &graph, kinds, which, !is_ordered, self.limits)?;
+            let found = infer(facts, &graph, kinds, which, !is_ordered, self.limits)?;
             self.work.set(self.work.get() + found.work);
             if !found.missed.is_empty() {
                 let cycle = |missed: &Missed| miss(facts, &graph, kinds, *missed, level, pairs);
@@ -228,23 +232,23 @@ impl<'f> Judge<'f> {
 
     /// Orders the remaining versions of each key by invocation, or else by a serial execution, and returns the result if
     /// it satisfies the level. This needs no inference.
-    fn as_they_came(&self, level: Level) -> Option<Facts> {
+    fn in_history_order(&self, level: Level) -> Option<Facts> {
         if self.facts.is_ordered() || level.isolation == Isolation::ParallelSnapshotIsolation {
             return None;
         }
         let satisfying = |ranks: Vec<u32>| {
-            let whole = self.facts.ranked(&ranks);
-            let graph = of_level(graph(&whole, &[], forbidden(level), Reads::Last), level);
-            graph.order(forbidden(level)).map(|_| whole)
+            let full = self.facts.ranked(&ranks);
+            let graph = of_level(graph(&full, &[], forbidden(level), Reads::Last), level);
+            graph.order(forbidden(level)).map(|_| full)
         };
         satisfying(ranks(self.facts, &[], level)?).or_else(|| satisfying(serial_order::ranks(self.facts)?))
     }
 
     /// Searches for a version order that includes `pairs` and satisfies the level.
-    fn search(&self, facts: &Facts, mut pairs: Vec<Pair>, level: Level) -> Result<Found, Spent> {
+    fn search(&self, facts: &Facts, mut pairs: Vec<Pair>, level: Level) -> Result<Found, LimitExceeded> {
         let known = self.settle(facts, &mut pairs, level)?;
         if !known.is_empty() {
-            return Ok(Found::Broken(known));
+            return Ok(Found::Violated(known));
         }
         let is_serial = matches!(
             level.isolation,
@@ -255,10 +259,10 @@ impl<'f> Judge<'f> {
             return Ok(self.held(facts, &pairs, level));
         }
         let ranks = ranks(facts, &pairs, level).expect("the level has no cycle");
-        let whole = facts.ranked(&ranks);
-        let against = self.settle(&whole, &mut Vec::new(), level)?;
+        let full = facts.ranked(&ranks);
+        let against = self.settle(&full, &mut Vec::new(), level)?;
         let Some(cycle) = against.first() else {
-            return Ok(self.held(&whole, &[], level));
+            return Ok(self.held(&full, &[], level));
         };
         // Any order without this cycle reverses one of its guesses.
         let turn = |guess: &Pair| Pair {
@@ -270,8 +274,8 @@ impl<'f> Judge<'f> {
             // Disjoint cycles can usually be broken independently.
             let mut turned = Vec::new();
             for cycle in &against {
-                let guesses = guesses(facts, &whole, &pairs, &cycle.steps)
-                    .ok_or_else(|| self.limits.stop(Spent::Untold))?;
+                let guesses = guesses(facts, &full, &pairs, &cycle.steps)
+                    .ok_or_else(|| self.limits.stop(LimitExceeded::Inconclusive))?;
                 turned.extend(guesses.first().map(turn));
             }
             let mut other = pairs.clone();
@@ -280,22 +284,22 @@ impl<'f> Judge<'f> {
                 return Ok(Found::Held);
             }
         }
-        let (mut broken, mut is_open) = (None, false);
-        for guess in
-            guesses(facts, &whole, &pairs, &cycle.steps).ok_or_else(|| self.limits.stop(Spent::Untold))?
+        let (mut violated, mut is_open) = (None, false);
+        for guess in guesses(facts, &full, &pairs, &cycle.steps)
+            .ok_or_else(|| self.limits.stop(LimitExceeded::Inconclusive))?
         {
             let mut other = pairs.clone();
             merge(&mut other, vec![turn(&guess)]);
             match self.search(facts, other, level) {
-                Ok(Found::Broken(cycles)) => broken = broken.or(Some(cycles)),
+                Ok(Found::Violated(cycles)) => violated = violated.or(Some(cycles)),
                 Ok(Found::Undecided) | Err(_) => is_open = true,
                 Ok(Found::Held) => return Ok(Found::Held),
             }
             merge(&mut pairs, vec![guess]);
         }
         match is_open {
-            true => Err(self.limits.reached().unwrap_or(Spent::Work)),
-            false => Ok(Found::Broken(broken.unwrap_or(against))),
+            true => Err(self.limits.reached().unwrap_or(LimitExceeded::Work)),
+            false => Ok(Found::Violated(violated.unwrap_or(against))),
         }
     }
 
@@ -314,13 +318,13 @@ impl<'f> Judge<'f> {
 
 /// Renumbers the transactions of the cycles.
 fn renamed(found: Found, names: &[u32]) -> Found {
-    let Found::Broken(mut cycles) = found else {
+    let Found::Violated(mut cycles) = found else {
         return found;
     };
     for (txn, _) in cycles.iter_mut().flat_map(|cycle| &mut cycle.steps) {
         *txn = names[*txn as usize];
     }
-    Found::Broken(cycles)
+    Found::Violated(cycles)
 }
 
 /// The graph in which the level forbids every cycle.
@@ -343,15 +347,15 @@ fn merge(pairs: &mut Vec<Pair>, new: Vec<Pair>) -> bool {
 /// One cycle for each strongly connected component.
 fn cycles(facts: &Facts, graph: &Graph, level: Level, pairs: &[Pair]) -> Vec<Cycle> {
     let kinds = forbidden(level);
-    let mut knots = graph.knots(kinds);
-    if knots.is_empty() {
+    let mut sccs = graph.sccs(kinds);
+    if sccs.is_empty() {
         return Vec::new();
     }
-    knots.sort_by_ints(Vec::len);
-    knots.truncate(CYCLES_MAX);
+    sccs.sort_by_ints(Vec::len);
+    sccs.truncate(CYCLES_MAX);
     let mut paths = Paths::new(graph, kinds);
-    let cycle = |knot: &Vec<u32>| named(facts, paths.cycle(knot), level, pairs);
-    knots.iter().map(cycle).collect()
+    let cycle = |scc: &Vec<u32>| named(facts, paths.cycle(scc), level, pairs);
+    sccs.iter().map(cycle).collect()
 }
 
 /// The cycle of a transaction that missed the write of one of its predecessors.
@@ -451,11 +455,11 @@ fn ranks(facts: &Facts, pairs: &[Pair], level: Level) -> Option<Vec<u32>> {
 }
 
 /// The guessed version pairs that the steps of a cycle depend on. `None` if they cannot be determined.
-pub(crate) fn guesses(facts: &Facts, whole: &Facts, pairs: &[Pair], steps: &Steps) -> Option<Vec<Pair>> {
+pub(crate) fn guesses(facts: &Facts, full: &Facts, pairs: &[Pair], steps: &Steps) -> Option<Vec<Pair>> {
     let is_known = |(before, after): &(Version, Version)| {
         let place = |pair: &Pair| (pair.key, pair.before, pair.after);
-        let wanted = (before.key, before.version, after.version);
-        facts.is_after(*after, *before) || pairs.binary_search_by_key(&wanted, place).is_ok()
+        let target = (before.key, before.version, after.version);
+        facts.is_after(*after, *before) || pairs.binary_search_by_key(&target, place).is_ok()
     };
     let mut guesses = Vec::new();
     for (at, (txn, kind)) in steps.iter().enumerate() {
@@ -463,17 +467,17 @@ pub(crate) fn guesses(facts: &Facts, whole: &Facts, pairs: &[Pair], steps: &Step
         // The versions that the transaction wrote or read, numbered in both orders.
         let versions: Vec<(Version, Version)> = match kind {
             Kind::WriteWrite => {
-                let wrote = whole.wrote.of(txn).iter().zip(facts.wrote.of(txn));
-                wrote.map(|(in_whole, left)| (*in_whole, *left)).collect()
+                let wrote = full.wrote.of(txn).iter().zip(facts.wrote.of(txn));
+                wrote.map(|(in_full, left)| (*in_full, *left)).collect()
             }
             Kind::ReadWrite | Kind::Update => {
-                let seen = whole.seen.of(txn).iter().zip(facts.seen.of(txn));
-                seen.map(|(in_whole, seen)| (in_whole.of, seen.of)).collect()
+                let seen = full.seen.of(txn).iter().zip(facts.seen.of(txn));
+                seen.map(|(in_full, seen)| (in_full.of, seen.of)).collect()
             }
             _ => continue,
         };
-        let later = versions.into_iter().filter_map(|(in_whole, before)| {
-            let is_later = whole.left(next, before.key)?.version > in_whole.version;
+        let later = versions.into_iter().filter_map(|(in_full, before)| {
+            let is_later = full.left(next, before.key)?.version > in_full.version;
             let after = facts.left(next, before.key).filter(|_| is_later)?;
             Some((before, after))
         });

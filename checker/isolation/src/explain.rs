@@ -7,33 +7,37 @@ use splitbrain_checker::sort::SortByInts;
 
 use crate::anomaly::Anomaly;
 use crate::decide::{Cycle, TRIED};
+use crate::details::TxnDetails;
 use crate::facts::{Facts, Version};
 use crate::graph::Kind;
 use crate::messages::{listed, shown};
 use crate::numbers::NONE;
-use crate::told::Told;
 
 /// Describes a cycle: its transactions, and the reason for each dependency.
-pub(crate) fn explain(txns: &dyn Told, facts: &Facts, cycle: &Cycle) -> Anomaly {
-    let mut teller = Teller {
+pub(crate) fn explain(txns: &dyn TxnDetails, facts: &Facts, cycle: &Cycle) -> Anomaly {
+    let mut explainer = Explainer {
         txns,
         facts,
         cycle,
         named: Vec::new(),
     };
-    let names: Vec<String> = cycle.steps.iter().map(|(txn, _)| teller.name(*txn)).collect();
+    let names: Vec<String> = cycle.steps.iter().map(|(txn, _)| explainer.name(*txn)).collect();
     let next = |at: usize| (at + 1) % cycle.steps.len();
-    let drawn =
+    let arrows =
         (cycle.steps.iter().zip(&names)).map(|((_, kind), name)| format!("{name} -{}-> ", short(*kind)));
-    let drawing = drawn.collect::<String>() + &names[0];
-    let steps = (0..cycle.steps.len()).map(|at| teller.step(at, cycle.steps[next(at)].0));
+    let diagram = arrows.collect::<String>() + &names[0];
+    let steps = (0..cycle.steps.len()).map(|at| explainer.step(at, cycle.steps[next(at)].0));
     let steps = steps.collect();
     Anomaly {
         kind: cycle.kind,
         order: cycle.order,
-        calls: teller.named.iter().map(|txn| facts.call[*txn as usize]).collect(),
+        calls: explainer
+            .named
+            .iter()
+            .map(|txn| facts.call[*txn as usize])
+            .collect(),
         steps,
-        cycle: Some(drawing),
+        cycle: Some(diagram),
         count: 1,
     }
 }
@@ -49,15 +53,15 @@ fn short(kind: Kind) -> &'static str {
     }
 }
 
-struct Teller<'a> {
-    txns: &'a dyn Told,
+struct Explainer<'a> {
+    txns: &'a dyn TxnDetails,
     facts: &'a Facts,
     cycle: &'a Cycle,
     /// The transactions that have been named, in order.
     named: Vec<u32>,
 }
 
-impl Teller<'_> {
+impl Explainer<'_> {
     fn name(&mut self, txn: u32) -> String {
         let known = self.named.iter().position(|named| *named == txn);
         let at = known.unwrap_or_else(|| {
@@ -90,12 +94,12 @@ impl Teller<'_> {
     fn wrote(&self, txn: u32, key: u32, is_first: bool) -> String {
         let written = self.txns.written(self.facts.call[txn as usize], key, is_first);
         let value = written.map_or_else(String::new, |value| shown(&*value));
-        let did = match (self.txns.is_list(key), self.txns.member(key)) {
+        let verb = match (self.txns.is_list(key), self.txns.member(key)) {
             (true, _) => "appended",
             (_, Some(_)) => "added",
             _ => "wrote",
         };
-        format!("{did} {value} to {}", self.key(key))
+        format!("{verb} {value} to {}", self.key(key))
     }
 
     fn key(&self, key: u32) -> Cow<'_, Datum> {
@@ -117,8 +121,8 @@ impl Teller<'_> {
             return format!("read {} {with} {}", self.key(key), shown(element));
         }
         let written = self.txns.written(self.facts.call[other as usize], key, false);
-        let telling: Vec<&Datum> = written.as_deref().into_iter().collect();
-        let value = read.map_or_else(String::new, |value| listed(&value, &telling));
+        let relevant: Vec<&Datum> = written.as_deref().into_iter().collect();
+        let value = read.map_or_else(String::new, |value| listed(&value, &relevant));
         format!("read {value} from {}", self.key(key))
     }
 

@@ -227,10 +227,10 @@ impl Facts {
         is_among
     }
 
-    /// The facts restricted to the transactions for which `stays` holds. A register read is removed with its writer.
-    pub(crate) fn only(&self, stays: impl Fn(u32) -> bool) -> Self {
+    /// The facts restricted to the transactions for which `is_kept` holds. A register read is removed with its writer.
+    pub(crate) fn only(&self, is_kept: impl Fn(u32) -> bool) -> Self {
         let mut numbers = vec![NONE; self.len()];
-        let kept: Vec<u32> = (0..self.len() as u32).filter(|txn| stays(*txn)).collect();
+        let kept: Vec<u32> = (0..self.len() as u32).filter(|txn| is_kept(*txn)).collect();
         for (number, txn) in (0..).zip(&kept) {
             numbers[*txn as usize] = number;
         }
@@ -265,8 +265,9 @@ impl Facts {
                 version: left.of(of.key as usize)[of.version as usize],
                 ..of
             };
-            let is_left =
-                |seen: &&Seen| self.is_list[seen.of.key as usize] || self.writer(seen.of).is_none_or(&stays);
+            let is_left = |seen: &&Seen| {
+                self.is_list[seen.of.key as usize] || self.writer(seen.of).is_none_or(&is_kept)
+            };
             for seen in self.seen.of(txn).iter().filter(is_left) {
                 part.seen.push(Seen {
                     of: version(seen.of),

@@ -11,12 +11,12 @@ use splitbrain_checker::history::Outcome;
 
 use crate::anomaly::Anomalies;
 use crate::csr::Lists;
+use crate::details::TxnDetails;
 use crate::facts::Facts;
 use crate::numbers::NONE;
 use crate::observed::{INITIAL, NOTHING, Observed};
 use crate::steps::{self, Groups, Steps};
 use crate::table::Table;
-use crate::told::Told;
 
 type Read = steps::Read<i64>;
 
@@ -226,11 +226,11 @@ impl Seeing<'_, '_> {
             return (writes[read.own as usize].value == read.value).then_some(NOTHING);
         }
         if read.earlier != NONE && reads[read.earlier as usize].value != read.value {
-            let told = |value: i64| match value {
+            let to_datum = |value: i64| match value {
                 NIL => Datum::Nil,
                 value => Datum::Int(value),
             };
-            let (before, now) = (told(reads[read.earlier as usize].value), told(read.value));
+            let (before, now) = (to_datum(reads[read.earlier as usize].value), to_datum(read.value));
             let key = self.flat.txns.keys()[read.key as usize];
             self.observed.changed(read.txn, &Datum::Int(key), &before, &now);
         }
@@ -254,7 +254,7 @@ fn writes(op: &MicroOp) -> bool {
     matches!(op.deed, Deed::Write | Deed::Append)
 }
 
-impl Told for Flat<'_> {
+impl TxnDetails for Flat<'_> {
     fn process(&self, call: u32) -> Cow<'_, Datum> {
         Cow::Owned(self.txns.call(call).process)
     }

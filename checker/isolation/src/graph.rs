@@ -259,12 +259,12 @@ impl Graph {
     }
 
     /// The strongly connected components with more than one node, under the edges of `kinds` (Tarjan 1972).
-    pub(crate) fn knots(&self, kinds: Kinds) -> Vec<Vec<u32>> {
+    pub(crate) fn sccs(&self, kinds: Kinds) -> Vec<Vec<u32>> {
         let (order, left) = self.peel(kinds);
         if order.len() == self.len() {
             return Vec::new();
         }
-        let mut knots = Vec::new();
+        let mut sccs = Vec::new();
         // Each node's discovery index, from 1, and its low link, which is 0 once it is finished.
         let (mut found, mut back) = (vec![0_u32; self.len()], vec![0_u32; self.len()]);
         let (mut count, mut open, mut path) = (0, Vec::new(), Vec::new());
@@ -304,9 +304,9 @@ impl Graph {
                     for node in &open[start..] {
                         back[*node as usize] = 0;
                     }
-                    let knot = open.split_off(start);
-                    if knot.len() > 1 {
-                        knots.push(knot);
+                    let scc = open.split_off(start);
+                    if scc.len() > 1 {
+                        sccs.push(scc);
                     }
                 } else if let Some((before, _)) = path.last() {
                     let before = *before as usize;
@@ -314,7 +314,7 @@ impl Graph {
                 }
             }
         }
-        knots
+        sccs
     }
 }
 
@@ -402,10 +402,10 @@ impl<'g> Paths<'g> {
     }
 
     /// A short cycle in a strongly connected component. It is the shortest unless the component is large.
-    pub(crate) fn cycle(&mut self, knot: &[u32]) -> Steps {
+    pub(crate) fn cycle(&mut self, scc: &[u32]) -> Steps {
         let end = self.work + WORK_MAX;
         let mut best: Option<Steps> = None;
-        for node in knot.iter().filter(|node| self.graph.txn(**node).is_some()) {
+        for node in scc.iter().filter(|node| self.graph.txn(**node).is_some()) {
             let found = self.shortest(*node, *node);
             if let Some(found) =
                 found.filter(|found| best.as_ref().is_none_or(|best| found.len() < best.len()))

@@ -304,7 +304,7 @@ mod tests {
     use super::{Isolation, Level, Order};
 
     #[test]
-    fn levels_are_found_by_name_and_stand_after_what_they_imply() {
+    fn levels_parse_by_name_and_are_listed_after_those_they_imply() {
         let all: Vec<Level> = Level::all().collect();
         assert_eq!(all.len(), 29);
         for (at, level) in all.iter().enumerate() {

@@ -33,6 +33,7 @@ mod clocks;
 mod counters;
 mod csr;
 mod decide;
+mod details;
 mod edges;
 mod explain;
 mod facts;
@@ -56,7 +57,6 @@ mod steps;
 mod table;
 #[cfg(test)]
 mod testing;
-mod told;
 mod txns;
 mod versions;
 mod weak;

@@ -16,7 +16,7 @@ pub struct Options {
 
 /// The limit that prevented a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Spent {
+pub(crate) enum LimitExceeded {
     #[error("the time limit expired before there was a verdict")]
     Time,
     #[error("the memory limit was reached before there was a verdict")]
@@ -25,7 +25,7 @@ pub(crate) enum Spent {
     Work,
     /// No limit was reached, but the search is inconclusive.
     #[error("found neither a write order that satisfies the level nor a proof that none exists")]
-    Untold,
+    Inconclusive,
 }
 
 /// The limits, and which of them was reached last.
@@ -33,7 +33,7 @@ pub(crate) enum Spent {
 pub(crate) struct Limits {
     until: Option<Instant>,
     memory_bytes: usize,
-    reached: Cell<Option<Spent>>,
+    reached: Cell<Option<LimitExceeded>>,
 }
 
 impl Limits {
@@ -46,12 +46,12 @@ impl Limits {
     }
 
     /// Fails if the time limit has expired, or `bytes` exceeds the memory limit.
-    pub(crate) fn look(&self, bytes: usize) -> Result<(), Spent> {
+    pub(crate) fn check(&self, bytes: usize) -> Result<(), LimitExceeded> {
         if bytes > self.memory_bytes {
-            return Err(self.stop(Spent::Memory));
+            return Err(self.stop(LimitExceeded::Memory));
         }
         match self.until {
-            Some(until) if Instant::now() >= until => Err(self.stop(Spent::Time)),
+            Some(until) if Instant::now() >= until => Err(self.stop(LimitExceeded::Time)),
             _ => Ok(()),
         }
     }
@@ -70,13 +70,13 @@ impl Limits {
     }
 
     /// Records that a limit was reached.
-    pub(crate) fn stop(&self, spent: Spent) -> Spent {
-        self.reached.set(Some(spent));
-        spent
+    pub(crate) fn stop(&self, exceeded: LimitExceeded) -> LimitExceeded {
+        self.reached.set(Some(exceeded));
+        exceeded
     }
 
     /// The limit that was reached last.
-    pub(crate) fn reached(&self) -> Option<Spent> {
+    pub(crate) fn reached(&self) -> Option<LimitExceeded> {
         self.reached.get()
     }
 }

@@ -33,7 +33,7 @@ pub(crate) fn observe(txns: &Txns<'_>, written: &Written<'_>, observed: &mut Obs
     for key in 0..txns.keys.len() {
         let shared = list.compare(reads.of(key));
         let (shared, failed) = list.order(key as u32, shared);
-        list.conclude(shared, failed);
+        list.infer(shared, failed);
         list.observed.order.close();
     }
 }
@@ -102,8 +102,8 @@ impl<'a> List<'_, 'a> {
 
     /// A read without its transaction's own earlier appends.
     fn of_others(&mut self, at: u32, read: &Read<'a>) -> &'a [Datum] {
-        let whole = sequence(read.value).unwrap_or(&[]);
-        let (mut list, mut own) = (whole, read.own);
+        let full_list = sequence(read.value).unwrap_or(&[]);
+        let (mut list, mut own) = (full_list, read.own);
         while own != NONE {
             let write = &self.txns.writes[own as usize];
             match list.split_last() {
@@ -114,12 +114,12 @@ impl<'a> List<'_, 'a> {
                         format!("T1 appended {own} to {key} and then read {list}, which does not end with its own appends; yet it committed")
                     });
                     self.observed.without_own.insert(at);
-                    return whole;
+                    return full_list;
                 }
             }
         }
-        for own in whole[list.len()..].iter().filter(|own| list.contains(own)) {
-            let times = whole.iter().filter(|element| *element == own).count();
+        for own in full_list[list.len()..].iter().filter(|own| list.contains(own)) {
+            let times = full_list.iter().filter(|element| *element == own).count();
             if times > self.written.times(self.written.find(read.key, own)) as usize {
                 self.too_often(read, own);
             }
@@ -160,7 +160,7 @@ impl<'a> List<'_, 'a> {
                 self.observed.writer(self.txns, &read, NONE, element);
             } else {
                 self.places[write as usize] = place as u32;
-                self.look_for_earlier(&read, write);
+                self.find_earlier(&read, write);
                 let by = self.txns.writes[write as usize].txn;
                 match (self.txns.outcome(by), failed) {
                     (Outcome::Fail, _) => failed = failed.or(Some((write, place))),
@@ -180,7 +180,7 @@ impl<'a> List<'_, 'a> {
     }
 
     /// Reports a list that contains `write` without the previous append of the same transaction.
-    fn look_for_earlier(&mut self, read: &Read<'a>, write: u32) {
+    fn find_earlier(&mut self, read: &Read<'a>, write: u32) {
         let write = &self.txns.writes[write as usize];
         // Any append of a failed transaction is already an anomaly.
         let has_failed = self.txns.outcome(write.txn) == Outcome::Fail;
@@ -228,7 +228,7 @@ impl<'a> List<'_, 'a> {
     }
 
     /// Resolves each read, given that the first `shared` elements are ordered.
-    fn conclude(&mut self, shared: usize, failed: Option<(u32, usize)>) {
+    fn infer(&mut self, shared: usize, failed: Option<(u32, usize)>) {
         for at in 0..self.views.len() {
             let View { read: number, list } = self.views[at];
             let read = self.txns.reads[number as usize];

@@ -2,9 +2,9 @@
 
 use splitbrain_checker::call::{Datum, excerpt};
 
-/// Formats a read for a message. A long list is shortened to the `telling` elements and its end.
-pub(crate) fn listed(value: &Datum, telling: &[&Datum]) -> String {
-    shown(&excerpt(value, telling))
+/// Formats a read for a message. A long list is shortened to the `relevant` elements and its end.
+pub(crate) fn listed(value: &Datum, relevant: &[&Datum]) -> String {
+    shown(&excerpt(value, relevant))
 }
 
 /// Formats a value for a message, truncated because input values can have any length.

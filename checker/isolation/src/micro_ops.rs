@@ -9,7 +9,7 @@ use crate::messages::shown;
 
 /// What a micro-op does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Deed {
+pub(crate) enum MicroOpKind {
     Read,
     /// Writes a register.
     Write,
@@ -21,7 +21,7 @@ pub(crate) enum Deed {
     Increment,
 }
 
-impl Deed {
+impl MicroOpKind {
     fn named(name: &str) -> Option<Self> {
         match name {
             "r" | "read" => Some(Self::Read),
@@ -37,7 +37,7 @@ impl Deed {
 /// `[:w key value]`, or `[:w key value version]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct MicroOp<'a> {
-    pub(crate) deed: Deed,
+    pub(crate) kind: MicroOpKind,
     pub(crate) key: &'a Datum,
     pub(crate) value: &'a Datum,
     /// The system's version of the write, such as a revision. For a read, the version of the write that it saw.
@@ -52,32 +52,32 @@ pub(crate) fn micro_ops<'a>(
 ) -> Result<(), String> {
     const KNOWN: &str =
         "[:r key value], [:w key value], [:append key element], [:add key element] and [:inc key amount]";
-    let answer = match call.outcome {
+    let result = match call.outcome {
         Outcome::Ok => call.answer.as_ref(),
         Outcome::Fail | Outcome::Info => None,
     };
     if let Some(key) = &call.key {
-        let deed = Deed::named(&call.f).ok_or_else(|| {
+        let kind = MicroOpKind::named(&call.f).ok_or_else(|| {
             format!(
                 "`{}` is not a transaction: expected a list of {KNOWN}",
                 shown(&call.f)
             )
         })?;
-        let value = match deed {
-            Deed::Read => answer.unwrap_or(&Datum::Nil),
+        let value = match kind {
+            MicroOpKind::Read => result.unwrap_or(&Datum::Nil),
             _ => &call.argument,
         };
-        return each(MicroOp::new(deed, key, value));
+        return each(MicroOp::new(kind, key, value));
     }
-    let told = answer.filter(|answer| !matches!(answer, Datum::Nil));
-    let whole = told.unwrap_or(&call.argument);
+    let reported = result.filter(|result| !matches!(result, Datum::Nil));
+    let recorded = reported.unwrap_or(&call.argument);
     let no_txn = || {
         format!(
             "the value of a transaction must be a list of {KNOWN}, but is {}",
-            shown(whole)
+            shown(recorded)
         )
     };
-    for part in sequence(whole).ok_or_else(no_txn)? {
+    for part in sequence(recorded).ok_or_else(no_txn)? {
         let (name, key, value, version) = match sequence(part) {
             Some([name, key, value] | [name, key, value, Datum::Nil]) => (name, key, value, None),
             Some([name, key, value, Datum::Int(version)]) => (name, key, value, Some(*version)),
@@ -91,13 +91,13 @@ pub(crate) fn micro_ops<'a>(
             Some([name, key]) => (name, key, &Datum::Nil, None),
             _ => return Err(no_txn()),
         };
-        let deed = name.as_name().and_then(Deed::named);
-        let deed =
-            deed.ok_or_else(|| format!("a transaction cannot contain {}, only {KNOWN}", shown(name)))?;
+        let kind = name.as_name().and_then(MicroOpKind::named);
+        let kind =
+            kind.ok_or_else(|| format!("a transaction cannot contain {}, only {KNOWN}", shown(name)))?;
         // Without a completion, the result of a read is unknown.
-        if told.is_some() || deed != Deed::Read || !matches!(value, Datum::Nil) {
+        if reported.is_some() || kind != MicroOpKind::Read || !matches!(value, Datum::Nil) {
             each(MicroOp {
-                deed,
+                kind,
                 key,
                 value,
                 version,
@@ -122,9 +122,9 @@ pub(crate) fn sequence(value: &Datum) -> Option<&[Datum]> {
 
 impl<'a> MicroOp<'a> {
     /// A micro-op without a version.
-    pub(crate) fn new(deed: Deed, key: &'a Datum, value: &'a Datum) -> Self {
+    pub(crate) fn new(kind: MicroOpKind, key: &'a Datum, value: &'a Datum) -> Self {
         Self {
-            deed,
+            kind,
             key,
             value,
             version: None,
@@ -133,12 +133,12 @@ impl<'a> MicroOp<'a> {
 
     /// Its representation in a history.
     pub(crate) fn datum(&self) -> Datum {
-        let name = match self.deed {
-            Deed::Read => "r",
-            Deed::Write => "w",
-            Deed::Append => "append",
-            Deed::Add => "add",
-            Deed::Increment => "inc",
+        let name = match self.kind {
+            MicroOpKind::Read => "r",
+            MicroOpKind::Write => "w",
+            MicroOpKind::Append => "append",
+            MicroOpKind::Add => "add",
+            MicroOpKind::Increment => "inc",
         };
         let parts = [Datum::Keyword(name.into()), self.key.clone(), self.value.clone()];
         Datum::Vector(parts.into_iter().chain(self.version.map(Datum::Int)).collect())

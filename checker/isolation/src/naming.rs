@@ -5,13 +5,13 @@
 //! anti-dependency. Such a cycle is found in the order that satisfies the strongest level that does hold.
 
 use crate::anomaly::{Anomaly, AnomalyKind};
-use crate::decide::{Cycle, Found, Judge, guesses, shape};
+use crate::decide::{Cycle, Found, LevelChecker, guesses, shape};
+use crate::details::TxnDetails;
 use crate::explain::explain;
 use crate::facts::Facts;
 use crate::graph::{Kind, Steps};
 use crate::level::{Isolation, Level, Order};
 use crate::limits::Limits;
-use crate::told::Told;
 
 /// Each of these forbids cycles of one more shape than the one before it.
 const CHAIN: [Isolation; 5] = [
@@ -46,7 +46,7 @@ fn named_by_shape(steps: &Steps) -> Option<(AnomalyKind, Order)> {
 
 /// The anomaly behind a cycle that violates `level` and is not [well named](is_well_named).
 pub(crate) fn anomaly(
-    txns: &dyn Told,
+    txns: &dyn TxnDetails,
     facts: &Facts,
     cycle: &Cycle,
     level: Level,
@@ -59,23 +59,26 @@ pub(crate) fn anomaly(
     renamed.unwrap_or(Anomaly { cycle: None, ..found })
 }
 
-fn of_part(txns: &dyn Told, part: &Facts, level: Level, limits: &Limits) -> Option<Anomaly> {
+fn of_part(txns: &dyn TxnDetails, part: &Facts, level: Level, limits: &Limits) -> Option<Anomaly> {
     let chain = |order| CHAIN.map(|isolation| Level { isolation, order });
     let levels: Vec<Level> = Order::ALL.into_iter().flat_map(chain).collect();
     let found: Vec<Found> = levels
         .iter()
-        .map(|level| Judge::new(part, limits).decide(*level))
+        .map(|level| LevelChecker::new(part, limits).decide(*level))
         .collect();
     let with = |is_held: bool| {
         let all = levels.iter().zip(&found);
         all.filter(move |(_, found)| {
-            matches!((found, is_held), (Found::Held, true) | (Found::Broken(_), false))
+            matches!(
+                (found, is_held),
+                (Found::Held, true) | (Found::Violated(_), false)
+            )
         })
     };
     let claim = |facts: &Facts, cycle: &Cycle| {
         let (kind, order) = named_by_shape(&cycle.steps)?;
         let is_true = |(other, found): (&Level, &Found)| {
-            !kind.breaks(order, *other) || matches!(found, Found::Broken(_))
+            !kind.breaks(order, *other) || matches!(found, Found::Violated(_))
         };
         let is_claimed = kind.breaks(order, level) && levels.iter().zip(&found).all(is_true);
         is_claimed.then(|| {
@@ -92,14 +95,15 @@ fn of_part(txns: &dyn Told, part: &Facts, level: Level, limits: &Limits) -> Opti
     };
     let assuming = |held: Level| {
         let mut ranks = vec![0; part.len()];
-        for (rank, call) in (0..).zip(Judge::new(part, limits).commits(held)?) {
+        for (rank, call) in (0..).zip(LevelChecker::new(part, limits).commits(held)?) {
             ranks[part.call.binary_search(&call).ok()?] = rank;
         }
-        let whole = part.ranked(&ranks);
-        let cycles = with(false).flat_map(|(broken, _)| cycles(Judge::new(&whole, limits).decide(*broken)));
-        lost_update(&whole).into_iter().chain(cycles).find_map(|cycle| {
-            let mut anomaly = claim(&whole, &cycle)?;
-            if guesses(part, &whole, &[], &cycle.steps).is_none_or(|guesses| !guesses.is_empty()) {
+        let ranked = part.ranked(&ranks);
+        let cycles = with(false)
+            .flat_map(|(violated, _)| cycles(LevelChecker::new(&ranked, limits).decide(*violated)));
+        lost_update(&ranked).into_iter().chain(cycles).find_map(|cycle| {
+            let mut anomaly = claim(&ranked, &cycle)?;
+            if guesses(part, &ranked, &[], &cycle.steps).is_none_or(|guesses| !guesses.is_empty()) {
                 let assumed =
                     " (assuming this order of the writes: every other order also has a forbidden cycle)";
                 anomaly.steps.last_mut()?.push_str(assumed);
@@ -124,21 +128,21 @@ fn of_part(txns: &dyn Told, part: &Facts, level: Level, limits: &Limits) -> Opti
 
 fn cycles(found: Found) -> Vec<Cycle> {
     match found {
-        Found::Broken(cycles) => cycles,
+        Found::Violated(cycles) => cycles,
         Found::Held | Found::Undecided => Vec::new(),
     }
 }
 
 /// In a total order of writes, a transaction whose write does not directly follow the version that it read.
-fn lost_update(whole: &Facts) -> Option<Cycle> {
-    (0..whole.len() as u32).find_map(|txn| {
-        let updates = whole.seen.of(txn as usize).iter().filter(|seen| seen.updates);
+fn lost_update(ranked: &Facts) -> Option<Cycle> {
+    (0..ranked.len() as u32).find_map(|txn| {
+        let updates = ranked.seen.of(txn as usize).iter().filter(|seen| seen.updates);
         let mut next = updates.filter_map(|seen| {
-            let other = *whole
+            let other = *ranked
                 .writers
                 .of(seen.of.key as usize)
                 .get(seen.of.version as usize)?;
-            (other != txn && whole.left(txn, seen.of.key)?.version > seen.of.version + 1).then_some(other)
+            (other != txn && ranked.left(txn, seen.of.key)?.version > seen.of.version + 1).then_some(other)
         });
         Some(Cycle {
             kind: AnomalyKind::LostUpdate,
@@ -151,30 +155,31 @@ fn lost_update(whole: &Facts) -> Option<Cycle> {
 }
 
 /// A minimal set of transactions that violates the level by itself. It is usually among the `calls` of a cycle, but
-/// ordering two register writes may need others, which are searched only in a history of at most `whole_max`
+/// ordering two register writes may need others, which are searched only in a history of at most `total_max`
 /// transactions.
 pub(crate) fn fewest(
     facts: &Facts,
     calls: &[u32],
     level: Level,
     limits: &Limits,
-    whole_max: usize,
+    total_max: usize,
 ) -> Option<Facts> {
-    let is_broken = |part: &Facts| matches!(Judge::new(part, limits).decide(level), Found::Broken(_));
+    let is_violated =
+        |part: &Facts| matches!(LevelChecker::new(part, limits).decide(level), Found::Violated(_));
     let cycle: Vec<u32> = calls
         .iter()
         .filter_map(|call| Some(facts.call.binary_search(call).ok()? as u32))
         .collect();
     let is_near = facts.with_writers(&cycle);
-    let near = Some(facts.only(|txn| is_near[txn as usize])).filter(is_broken);
-    let mut part = near.or_else(|| (facts.len() <= whole_max).then(|| facts.clone()))?;
+    let near = Some(facts.only(|txn| is_near[txn as usize])).filter(is_violated);
+    let mut part = near.or_else(|| (facts.len() <= total_max).then(|| facts.clone()))?;
     let mut chunk = part.len();
     while chunk > 1 {
         chunk = chunk.div_ceil(2);
         let mut from = 0;
-        while from < part.len() && limits.look(0).is_ok() {
+        while from < part.len() && limits.check(0).is_ok() {
             let smaller = part.only(|txn| !(from..from + chunk).contains(&(txn as usize)));
-            match is_broken(&smaller) {
+            match is_violated(&smaller) {
                 true => part = smaller,
                 false => from += chunk,
             }

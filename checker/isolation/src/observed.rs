@@ -172,13 +172,13 @@ impl Observed {
     }
 
     /// Records an anomaly that is reported even if the requested level allows it.
-    pub(crate) fn suspect(&mut self, kind: AnomalyKind, calls: &[u32], tell: &dyn Fn() -> String) {
-        self.anomalies.note(kind, calls, tell);
-        self.suspicious.note(kind, calls, tell);
+    pub(crate) fn suspect(&mut self, kind: AnomalyKind, calls: &[u32], explain: &dyn Fn() -> String) {
+        self.anomalies.note(kind, calls, explain);
+        self.suspicious.note(kind, calls, explain);
     }
 
-    pub(crate) fn note(&mut self, kind: AnomalyKind, calls: &[u32], tell: impl FnOnce() -> String) {
-        self.anomalies.note(kind, calls, tell);
+    pub(crate) fn note(&mut self, kind: AnomalyKind, calls: &[u32], explain: impl FnOnce() -> String) {
+        self.anomalies.note(kind, calls, explain);
     }
 }
 

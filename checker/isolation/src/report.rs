@@ -6,7 +6,8 @@ use splitbrain_checker::model::BadCall;
 
 use crate::ambiguous;
 use crate::anomaly::{Anomalies, Anomaly};
-use crate::decide::{Found, Judge};
+use crate::decide::{Found, LevelChecker};
+use crate::details::TxnDetails;
 use crate::explain::explain;
 use crate::facts::Facts;
 use crate::flat::{self, Flat};
@@ -16,7 +17,6 @@ use crate::limits::{Limits, Options};
 use crate::naming;
 use crate::observe::observe;
 use crate::quick;
-use crate::told::Told;
 use crate::txns::Txns;
 
 /// The verdict for a level.
@@ -59,21 +59,21 @@ impl Report {
         found.map(|(_, standing)| *standing)
     }
 
-    pub(crate) fn those(&self, wanted: Standing) -> Vec<Level> {
-        let levels = self.levels.iter().filter(|(_, standing)| *standing == wanted);
+    pub(crate) fn levels_with(&self, expected: Standing) -> Vec<Level> {
+        let levels = self.levels.iter().filter(|(_, standing)| *standing == expected);
         levels.map(|(level, _)| *level).collect()
     }
 
     /// The strongest levels that held.
     #[must_use]
     pub fn strongest_held(&self) -> Vec<Level> {
-        Level::strongest(&self.those(Standing::Held))
+        Level::strongest(&self.levels_with(Standing::Held))
     }
 
     /// The weakest levels that were violated.
     #[must_use]
     pub fn weakest_broken(&self) -> Vec<Level> {
-        Level::weakest(&self.those(Standing::Broken))
+        Level::weakest(&self.levels_with(Standing::Broken))
     }
 }
 
@@ -100,16 +100,23 @@ pub fn check_transactions(txns: &Transactions, level: Level, options: &Options) 
 }
 
 /// Checks transactions without counters, whose reads identify their writers.
-pub(crate) fn check_traceable(calls: &Calls, wanted: &[Level], limits: &Limits) -> Result<Report, BadCall> {
+pub(crate) fn check_traceable(
+    calls: &Calls,
+    requested: &[Level],
+    limits: &Limits,
+) -> Result<Report, BadCall> {
     let txns = match Txns::of(calls, limits)? {
         Ok(txns) => txns,
-        Err(spent) => {
+        Err(exceeded) => {
             return Ok(Report {
-                levels: wanted.iter().map(|level| (*level, Standing::Undecided)).collect(),
+                levels: requested
+                    .iter()
+                    .map(|level| (*level, Standing::Undecided))
+                    .collect(),
                 anomalies: Vec::new(),
                 suspicious: Vec::new(),
                 unclear: None,
-                limit: Some(spent.to_string()),
+                limit: Some(exceeded.to_string()),
                 unused: None,
                 groups: 0,
             });
@@ -119,14 +126,25 @@ pub(crate) fn check_traceable(calls: &Calls, wanted: &[Level], limits: &Limits) 
     let facts = Facts::of(&txns, &observed);
     let anomalies = std::mem::take(&mut observed.anomalies);
     let levels = Levels {
-        reads_tell_order: txns.is_list.contains(&true) || !txns.versions.of_reads.is_empty(),
+        reads_determine_order: txns.is_list.contains(&true) || !txns.versions.of_reads.is_empty(),
         ..Levels::new(&txns, anomalies, observed.unclear.clone())
     };
-    let mut report = levels.report(&facts, wanted, limits, txns.groups());
+    let mut report = levels.report(&facts, requested, limits, txns.groups());
     drop(facts);
-    ambiguous::resolve(&txns, &mut observed, &mut report, limits, &|observed, wanted| {
-        Levels::new(&txns, Anomalies::default(), None).report(&Facts::of(&txns, observed), wanted, limits, 0)
-    });
+    ambiguous::resolve(
+        &txns,
+        &mut observed,
+        &mut report,
+        limits,
+        &|observed, requested| {
+            Levels::new(&txns, Anomalies::default(), None).report(
+                &Facts::of(&txns, observed),
+                requested,
+                limits,
+                0,
+            )
+        },
+    );
     Ok(Report {
         unused: observed.unused,
         suspicious: observed.suspicious.0,
@@ -136,12 +154,12 @@ pub(crate) fn check_traceable(calls: &Calls, wanted: &[Level], limits: &Limits) 
 
 /// The verdicts for all levels so far.
 struct Levels<'t> {
-    txns: &'t dyn Told,
+    txns: &'t dyn TxnDetails,
     of: Vec<(Level, Option<Standing>)>,
     anomalies: Anomalies,
     unclear: Option<String>,
     /// Whether reads determine the order of writes, through lists or versions, so that an unresolved one may hide a G0.
-    reads_tell_order: bool,
+    reads_determine_order: bool,
 }
 
 /// With up to this many transactions on cycles, all anomalies are searched for, even for levels that are already
@@ -155,27 +173,27 @@ const SHORT_MAX: usize = 2_000;
 const RENAMED_MAX: usize = 4;
 
 impl<'t> Levels<'t> {
-    fn new(txns: &'t dyn Told, anomalies: Anomalies, unclear: Option<String>) -> Self {
+    fn new(txns: &'t dyn TxnDetails, anomalies: Anomalies, unclear: Option<String>) -> Self {
         let mut levels = Self {
             txns,
             of: Level::all().map(|level| (level, None)).collect(),
             anomalies,
             unclear,
-            reads_tell_order: false,
+            reads_determine_order: false,
         };
         levels.take_anomalies();
         levels
     }
 
-    fn report(mut self, facts: &Facts, wanted: &[Level], limits: &Limits, groups: usize) -> Report {
-        self.decide(facts, wanted, limits);
+    fn report(mut self, facts: &Facts, requested: &[Level], limits: &Limits, groups: usize) -> Report {
+        self.decide(facts, requested, limits);
         let of = |level: &Level| (*level, self.standing(*level).unwrap_or(Standing::Undecided));
-        let levels: Vec<(Level, Standing)> = wanted.iter().map(of).collect();
+        let levels: Vec<(Level, Standing)> = requested.iter().map(of).collect();
         let is_open = levels
             .iter()
             .any(|(_, standing)| *standing == Standing::Undecided);
         let mut anomalies = self.anomalies.0;
-        anomalies.retain(|anomaly| wanted.iter().any(|level| anomaly.breaks(*level)));
+        anomalies.retain(|anomaly| requested.iter().any(|level| anomaly.breaks(*level)));
         anomalies.sort_by_key(|anomaly| (anomaly.order, anomaly.kind));
         Report {
             levels,
@@ -185,7 +203,7 @@ impl<'t> Levels<'t> {
             limit: limits
                 .reached()
                 .filter(|_| is_open)
-                .map(|spent| spent.to_string()),
+                .map(|exceeded| exceeded.to_string()),
             unused: None,
             groups,
         }
@@ -223,86 +241,87 @@ impl<'t> Levels<'t> {
             return self.mark(level, Standing::Held);
         }
         self.mark(level, Standing::Undecided);
-        if !self.reads_tell_order {
+        if !self.reads_determine_order {
             let isolation = Isolation::ReadUncommitted;
             self.mark(Level { isolation, ..level }, Standing::Held);
         }
     }
 
-    fn decide(&mut self, facts: &Facts, wanted: &[Level], limits: &Limits) {
+    fn decide(&mut self, facts: &Facts, requested: &[Level], limits: &Limits) {
         if facts.len() > TXNS_MAX {
             self.unclear = Some(format!("there are more than {TXNS_MAX} transactions"));
             return;
         }
-        if limits.look(facts.graph_bytes()).is_err() {
+        if limits.check(facts.graph_bytes()).is_err() {
             return;
         }
         if !facts.is_ordered() {
-            self.decide_each(facts, wanted, limits);
+            self.decide_each(facts, requested, limits);
             return;
         }
         // Every remaining anomaly is a cycle.
-        let knotted = Judge::new(facts, limits).knotted();
-        if knotted.is_empty() {
+        let cyclic_txns = LevelChecker::new(facts, limits).cyclic_txns();
+        if cyclic_txns.is_empty() {
             self.hold(Level::STRICT);
         } else {
-            let matters = facts.with_writers(&knotted);
-            self.decide_each(&facts.only(|txn| matters[txn as usize]), wanted, limits);
+            let matters = facts.with_writers(&cyclic_txns);
+            self.decide_each(&facts.only(|txn| matters[txn as usize]), requested, limits);
         }
     }
 
     /// Tries to prove the strong levels first. That is easier, because they constrain the version order more, and most
     /// systems that satisfy a level also do so in real time.
-    fn prove(&mut self, judge: &Judge<'_>, wanted: &[Level]) {
+    fn prove(&mut self, checker: &LevelChecker<'_>, requested: &[Level]) {
         for order in Order::ALL.into_iter().rev() {
             for isolation in [Isolation::Serializable, Isolation::SnapshotIsolation] {
                 let level = Level { isolation, order };
-                let is_open = |wanted: &&Level| level.implies(**wanted) && self.standing(**wanted).is_none();
+                let is_open =
+                    |requested: &&Level| level.implies(**requested) && self.standing(**requested).is_none();
                 let is_useful =
-                    self.standing(level).is_none() && wanted.iter().any(|wanted| is_open(&wanted));
-                if is_useful && matches!(judge.decide(level), Found::Held) {
+                    self.standing(level).is_none() && requested.iter().any(|requested| is_open(&requested));
+                if is_useful && matches!(checker.decide(level), Found::Held) {
                     self.hold(level);
                 }
             }
         }
     }
 
-    fn decide_each(&mut self, facts: &Facts, wanted: &[Level], limits: &Limits) {
-        let judge = Judge::new(facts, limits);
-        let is_thorough = wanted.len() > 1 && facts.len() <= THOROUGH_MAX;
+    fn decide_each(&mut self, facts: &Facts, requested: &[Level], limits: &Limits) {
+        let checker = LevelChecker::new(facts, limits);
+        let is_thorough = requested.len() > 1 && facts.len() <= THOROUGH_MAX;
         let is_early = |level: &&Level| level.isolation.is_quick() && facts.len() > SHORT_MAX;
-        let (early, late): (Vec<Level>, Vec<Level>) = wanted.iter().partition(is_early);
-        self.decide_in_turn(&judge, facts, &early, is_thorough, limits);
-        if !facts.is_ordered() && wanted.iter().any(|level| !level.isolation.is_quick()) {
-            self.prove(&judge, wanted);
+        let (early, late): (Vec<Level>, Vec<Level>) = requested.iter().partition(is_early);
+        self.decide_in_turn(&checker, facts, &early, is_thorough, limits);
+        if !facts.is_ordered() && requested.iter().any(|level| !level.isolation.is_quick()) {
+            self.prove(&checker, requested);
         }
-        self.decide_in_turn(&judge, facts, &late, is_thorough, limits);
+        self.decide_in_turn(&checker, facts, &late, is_thorough, limits);
     }
 
     fn decide_in_turn(
         &mut self,
-        judge: &Judge<'_>,
+        checker: &LevelChecker<'_>,
         facts: &Facts,
-        wanted: &[Level],
+        requested: &[Level],
         is_thorough: bool,
         limits: &Limits,
     ) {
-        for level in wanted {
+        for level in requested {
             let known = self.standing(*level);
             // A violated level may have further anomalies, but skip it if a weaker order is already violated.
-            let is_broken = |order: Order| {
+            let is_violated = |order: Order| {
                 order < level.order && self.standing(Level { order, ..*level }) == Some(Standing::Broken)
             };
             let has_cycles = !level.isolation.is_quick() || level.isolation <= Isolation::ReadCommitted;
-            let is_new = has_cycles && !Order::ALL.into_iter().any(is_broken);
-            let is_told = known == Some(Standing::Broken) && is_thorough && is_new;
-            if known.is_some() && !is_told {
+            let is_new = has_cycles && !Order::ALL.into_iter().any(is_violated);
+            let is_reported = known == Some(Standing::Broken) && is_thorough && is_new;
+            if known.is_some() && !is_reported {
                 continue;
             }
-            match judge.decide(*level) {
+            match checker.decide(*level) {
                 Found::Held => self.hold(*level),
                 Found::Undecided => self.mark(*level, Standing::Undecided),
-                Found::Broken(cycles) => {
+                Found::Violated(cycles) => {
                     self.mark(*level, Standing::Broken);
                     let mut found = Anomalies::default();
                     let (named, others): (Vec<_>, Vec<_>) = cycles

@@ -3,7 +3,7 @@
 use rustc_hash::FxHashMap;
 use splitbrain_checker::call::{Calls, Datum};
 
-use crate::micro_ops::{Deed, MicroOp, micro_ops};
+use crate::micro_ops::{MicroOp, MicroOpKind, micro_ops};
 use crate::numbers::Numbers;
 
 /// A member: its set and its element.
@@ -27,12 +27,12 @@ impl<'a> Sets<'a> {
             let _ = micro_ops(
                 call,
                 |MicroOp {
-                     deed,
+                     kind,
                      key: set,
                      value: element,
                      ..
                  }| {
-                    if deed == Deed::Add && !sets.numbers.contains_key(&(set, element)) {
+                    if kind == MicroOpKind::Add && !sets.numbers.contains_key(&(set, element)) {
                         let number = numbers.reserve();
                         sets.numbers.insert((set, element), number);
                         sets.by_set.entry(set).or_default().push((element, number));

@@ -7,7 +7,7 @@ use splitbrain_checker::history::Outcome;
 
 use crate::anomaly::AnomalyKind;
 use crate::messages::shown;
-use crate::micro_ops::{Deed, MicroOp, micro_ops};
+use crate::micro_ops::{MicroOp, MicroOpKind, micro_ops};
 use crate::observed::Observed;
 use crate::txns::{Txns, Write};
 
@@ -31,7 +31,7 @@ pub(crate) fn observe(txns: &Txns<'_>, observed: &mut Observed) {
     for (txn, call) in returned {
         // All calls have been read without an error by now.
         let _ = micro_ops(call, |op| {
-            if let (Deed::Read, Some(adders)) = (op.deed, sets.get(op.key)) {
+            if let (MicroOpKind::Read, Some(adders)) = (op.kind, sets.get(op.key)) {
                 observe_read(txns, observed, txn, &op, adders);
             }
             Ok(())

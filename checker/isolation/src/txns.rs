@@ -5,9 +5,9 @@ use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::BadCall;
 
-use crate::limits::{Limits, Spent};
+use crate::limits::{LimitExceeded, Limits};
 use crate::messages::shown;
-use crate::micro_ops::{Deed, MicroOp, may_be_list, micro_ops};
+use crate::micro_ops::{MicroOp, MicroOpKind, may_be_list, micro_ops};
 use crate::numbers::Numbers;
 use crate::set_members::Sets;
 use crate::steps::{self, Steps};
@@ -44,7 +44,7 @@ impl<'a> Txns<'a> {
     ///
     /// # Errors
     /// If a call is not a valid transaction, or a key is used both as a list and as a register.
-    pub(crate) fn of(calls: &'a Calls, limits: &Limits) -> Result<Result<Self, Spent>, BadCall> {
+    pub(crate) fn of(calls: &'a Calls, limits: &Limits) -> Result<Result<Self, LimitExceeded>, BadCall> {
         let mut read = Reader::new(calls, limits).all();
         if let Err(Stopped::AtSet) = read {
             // A read of a set reads each of its members, so these must be known first.
@@ -52,7 +52,7 @@ impl<'a> Txns<'a> {
         }
         match read {
             Ok(txns) => Ok(Ok(txns)),
-            Err(Stopped::Spent(spent)) => Ok(Err(spent)),
+            Err(Stopped::LimitExceeded(exceeded)) => Ok(Err(exceeded)),
             Err(Stopped::Bad(bad)) => Err(bad),
             Err(Stopped::AtSet) => unreachable!("the sets are known the second time"),
         }
@@ -96,7 +96,7 @@ const BYTES_PER_STEP: usize = 80;
 enum Stopped {
     /// A transaction adds to a set whose members have not been collected.
     AtSet,
-    Spent(Spent),
+    LimitExceeded(LimitExceeded),
     Bad(BadCall),
 }
 
@@ -113,7 +113,7 @@ pub(crate) fn bad_call(calls: &Calls, at: u32, why: String) -> BadCall {
 /// The maximum number of reads. A read of a set counts once for each member.
 const READS_MAX: usize = 1 << 25;
 /// The number of steps between two checks of the limits.
-const STEPS_PER_LOOK: usize = 1 << 12;
+const STEPS_PER_CHECK: usize = 1 << 12;
 
 struct Reader<'a, 'l> {
     txns: Txns<'a>,
@@ -175,10 +175,10 @@ impl<'a, 'l> Reader<'a, 'l> {
                 });
             }
             let steps = self.steps.reads.len() + self.steps.writes.len();
-            if at as usize + steps >= self.looked + STEPS_PER_LOOK {
+            if at as usize + steps >= self.looked + STEPS_PER_CHECK {
                 self.looked = at as usize + steps;
                 let bytes = self.txns.bytes_with(steps);
-                self.limits.look(bytes).map_err(Stopped::Spent)?;
+                self.limits.check(bytes).map_err(Stopped::LimitExceeded)?;
             }
         }
         self.finish()
@@ -189,36 +189,36 @@ impl<'a, 'l> Reader<'a, 'l> {
         micro_ops(
             call,
             |MicroOp {
-                 deed,
+                 kind,
                  key: name,
                  value,
                  version,
              }| {
                 let key = self.key(name);
                 let (read, write) = (self.steps.reads.len() as u32, self.steps.writes.len() as u32);
-                match deed {
-                    Deed::Read if call.outcome != Outcome::Ok => {}
-                    Deed::Read if self.sets.has(name) => self.read_set(at, name, value)?,
-                    Deed::Read => {
+                match kind {
+                    MicroOpKind::Read if call.outcome != Outcome::Ok => {}
+                    MicroOpKind::Read if self.sets.has(name) => self.read_set(at, name, value)?,
+                    MicroOpKind::Read => {
                         self.txns
                             .versions
                             .of_reads
                             .extend(version.map(|version| (read, version)));
                         self.steps.read(at, key, value);
                     }
-                    Deed::Write | Deed::Append => {
+                    MicroOpKind::Write | MicroOpKind::Append => {
                         self.txns
                             .versions
                             .of_writes
                             .extend(version.map(|version| (write, version)));
-                        self.write(at, key, value, deed == Deed::Append)?;
+                        self.write(at, key, value, kind == MicroOpKind::Append)?;
                     }
-                    Deed::Increment => {
+                    MicroOpKind::Increment => {
                         return Err(format!(
                             "{name} is a counter, whose reads do not identify the writes that they saw"
                         ));
                     }
-                    Deed::Add => {
+                    MicroOpKind::Add => {
                         let Some(member) = self.sets.number(name, value) else {
                             self.is_at_set = true;
                             return Err(String::new());

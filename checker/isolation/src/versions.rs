@@ -23,17 +23,17 @@ pub(crate) fn order(txns: &Txns<'_>, observed: &mut Observed) {
         let version = |write: &u32| versions.get(write).copied();
         let mut rest = unordered.of(key).to_vec();
         rest.sort_by_ints(version);
-        let is_whole = rest.is_sorted_by(|a, b| version(a).is_some() && version(a) < version(b));
+        let is_complete = rest.is_sorted_by(|a, b| version(a).is_some() && version(a) < version(b));
         let all = || by_reads.of(key).iter().chain(&rest);
-        let told: Vec<(u32, i64)> = all()
+        let reported: Vec<(u32, i64)> = all()
             .filter(|write| txns.writes[**write as usize].is_last)
             .filter_map(|write| Some((*write, version(write)?)))
             .collect();
-        if let Some(pair) = told.windows(2).find(|pair| pair[0].1 > pair[1].1) {
+        if let Some(pair) = reported.windows(2).find(|pair| pair[0].1 > pair[1].1) {
             let are_both_read = !rest.contains(&pair[1].0);
             note_contradiction(txns, observed, pair[0], pair[1], are_both_read);
         }
-        if !is_whole && !told.is_empty() {
+        if !is_complete && !reported.is_empty() {
             let key = txns.keys[key];
             observed.unused.get_or_insert_with(|| {
                 format!(
@@ -42,7 +42,7 @@ pub(crate) fn order(txns: &Txns<'_>, observed: &mut Observed) {
                 )
             });
         }
-        let known = by_reads.of(key).len() + if is_whole { rest.len() } else { 0 };
+        let known = by_reads.of(key).len() + if is_complete { rest.len() } else { 0 };
         all().take(known).for_each(|write| observed.order.push(*write));
         observed.order.close();
     }

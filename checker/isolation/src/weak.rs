@@ -2,34 +2,34 @@
 
 use splitbrain_checker::sort::SortByInts;
 
-use crate::clocks::{Concluded, Which, conclude};
+use crate::clocks::{Inferred, Which, infer};
 use crate::edges::{Reads, graph};
 use crate::facts::{Facts, Version};
 use crate::graph::{Kind, Kinds};
 use crate::level::{Isolation, Level, Order};
-use crate::limits::{Limits, Spent};
+use crate::limits::{LimitExceeded, Limits};
 use crate::numbers::NONE;
 
 /// The number of transactions between two checks of the time limit.
-const TXNS_PER_LOOK: u32 = 1 << 10;
+const TXNS_PER_CHECK: u32 = 1 << 10;
 
 /// Infers the version order from each transaction's direct reads, and from session order and real time if the level
 /// requires them.
 ///
 /// # Errors
 /// If a limit is reached.
-pub(crate) fn direct(facts: &Facts, level: Level, limits: &Limits) -> Result<Concluded, Spent> {
+pub(crate) fn direct(facts: &Facts, level: Level, limits: &Limits) -> Result<Inferred, LimitExceeded> {
     let is_atomic = level.isolation == Isolation::ReadAtomic;
-    let mut concluded = match level.order {
+    let mut inferred = match level.order {
         Order::RealTime if is_atomic => {
             let kinds = Kinds::of(&[Kind::Session, Kind::RealTime]);
             let graph = graph(facts, &[], kinds, Reads::Last);
-            conclude(facts, &graph, kinds, Which::All, false, limits)?
+            infer(facts, &graph, kinds, Which::All, false, limits)?
         }
-        _ => Concluded::default(),
+        _ => Inferred::default(),
     };
     if is_atomic && level.order == Order::Session {
-        by_session(facts, &mut concluded);
+        by_session(facts, &mut inferred);
     }
     let mut readers = Reader {
         facts,
@@ -41,16 +41,16 @@ pub(crate) fn direct(facts: &Facts, level: Level, limits: &Limits) -> Result<Con
         reads: Vec::new(),
     };
     for txn in 0..facts.len() as u32 {
-        if txn % TXNS_PER_LOOK == 0 {
-            limits.look(0)?;
+        if txn % TXNS_PER_CHECK == 0 {
+            limits.check(0)?;
         }
-        readers.look(txn, &mut concluded);
+        readers.look(txn, &mut inferred);
     }
-    Ok(concluded)
+    Ok(inferred)
 }
 
 /// Each session sees what it wrote last.
-fn by_session(facts: &Facts, concluded: &mut Concluded) {
+fn by_session(facts: &Facts, inferred: &mut Inferred) {
     let mut by_session: Vec<u32> = (0..facts.len() as u32).collect();
     by_session.sort_by_ints(|txn| facts.session[*txn as usize]);
     let mut last = vec![(NONE, 0); facts.writers.len()];
@@ -59,7 +59,7 @@ fn by_session(facts: &Facts, concluded: &mut Concluded) {
         for seen in facts.seen.of(txn as usize) {
             let (by, version) = last[seen.of.key as usize];
             if by == session {
-                concluded.add(facts, txn, seen.of, Version { version, ..seen.of });
+                inferred.add(facts, txn, seen.of, Version { version, ..seen.of });
             }
         }
         if facts.is_ok[txn as usize] {
@@ -82,7 +82,7 @@ struct Reader<'f> {
 }
 
 impl Reader<'_> {
-    fn look(&mut self, txn: u32, concluded: &mut Concluded) {
+    fn look(&mut self, txn: u32, inferred: &mut Inferred) {
         let seen = self.facts.seen.of(txn as usize);
         if seen.len() < 2 {
             return;
@@ -105,17 +105,17 @@ impl Reader<'_> {
                 }
                 if *writer != txn && self.noted[*writer as usize] != txn {
                     self.noted[*writer as usize] = txn;
-                    self.compare(txn, *writer, at, concluded);
+                    self.compare(txn, *writer, at, inferred);
                 }
             }
         }
     }
 
     /// Compares the reads of `txn` with the writes of `writer`, which it saw in its read number `at`.
-    fn compare(&self, txn: u32, writer: u32, at: usize, concluded: &mut Concluded) {
+    fn compare(&self, txn: u32, writer: u32, at: usize, inferred: &mut Inferred) {
         let mut meet = |(read, place): (Version, usize), left: Version| {
             if self.is_atomic || place > at {
-                concluded.add(self.facts, txn, read, left);
+                inferred.add(self.facts, txn, read, left);
             }
         };
         let wrote = self.facts.wrote.of(writer as usize);

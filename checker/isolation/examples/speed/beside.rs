@@ -4,7 +4,7 @@ use std::error::Error;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-use super::say;
+use super::print_line;
 
 /// AWDIT's levels, and what they are called here.
 const LEVELS: [(&str, &str); 3] = [
@@ -34,7 +34,7 @@ pub(super) fn compare(awdit: &str, file: &str) -> Result<(), Box<dyn Error>> {
             of_ours.push(run(Command::new(&own).args(["plume", file, ours]))?);
         }
         let (of_awdit, of_ours) = (least(&of_awdit), least(&of_ours));
-        say(&format!(
+        print_line(&format!(
             "{file} {ours}: AWDIT {:.3} s, Splitbrain {:.3} s, ratio {:.1}; of processor time {:.2} s and {:.2} s",
             of_awdit.by_clock,
             of_ours.by_clock,

@@ -85,30 +85,30 @@ pub(super) fn write(count: usize, file: &mut impl Write) -> io::Result<()> {
             && first.key().0 < call.invoked_ns
         {
             let ((end, _), done) = first.remove_entry();
-            event(file, "ok", &done, answer(&done), end)?;
+            event(file, "ok", &done, completion_value(&done), end)?;
         }
-        event(file, "invoke", &call, &asked(&call), call.invoked_ns)?;
+        event(file, "invoke", &call, &invocation_value(&call), call.invoked_ns)?;
         let process = call.process.as_int().unwrap_or_default();
         open.insert((call.completed_ns.unwrap_or_default(), process), call);
     }
     for ((end, _), done) in open {
-        event(file, "ok", &done, answer(&done), end)?;
+        event(file, "ok", &done, completion_value(&done), end)?;
     }
     file.flush()
 }
 
-fn answer(call: &Call) -> &Datum {
+fn completion_value(call: &Call) -> &Datum {
     call.answer.as_ref().unwrap_or(&Datum::Nil)
 }
 
 /// The transaction before anything was read.
-fn asked(call: &Call) -> Datum {
-    let steps = answer(call).elements().unwrap_or_default();
-    let asked = steps.into_iter().map(|step| match step.elements().as_deref() {
+fn invocation_value(call: &Call) -> Datum {
+    let steps = completion_value(call).elements().unwrap_or_default();
+    let invocation_value = steps.into_iter().map(|step| match step.elements().as_deref() {
         Some([f, key, _]) if f.as_name() == Some("r") => {
             Datum::Vector(vec![(*f).clone(), (*key).clone(), Datum::Nil])
         }
         _ => step.clone(),
     });
-    Datum::Vector(asked.collect())
+    Datum::Vector(invocation_value.collect())
 }

@@ -55,17 +55,17 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
                 _ => read_transactions(input),
             };
             let txns = txns.ok_or("not of that form")?;
-            say(&format!("read in {:.2} s", processor_seconds()? - started));
+            print_line(&format!("read in {:.2} s", processor_seconds()? - started));
             for name in levels {
                 let level: Level = name.parse()?;
-                time(name, txns.len(), || judge(&txns, level))?;
+                time(name, txns.len(), || check_flat(&txns, level))?;
             }
-            say_memory()
+            print_memory()
         }
         ["calls", file, levels @ ..] => {
             let started = processor_seconds()?;
             let read = read_file(Path::new(file), None)?;
-            say(&format!("read in {:.2} s", processor_seconds()? - started));
+            print_line(&format!("read in {:.2} s", processor_seconds()? - started));
             let Content::Calls(calls) = read.content else {
                 return Err("no transactions".into());
             };
@@ -75,7 +75,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
                     check_level(&calls, level, &Options::default())
                 })?;
             }
-            say_memory()
+            print_memory()
         }
         ["beside", awdit, files @ ..] => files.iter().try_for_each(|file| beside::compare(awdit, file)),
         _ => Err("usage: speed lists COUNT | write COUNT FILE | (file | calls | plume) FILE LEVEL... | beside AWDIT FILE...".into()),
@@ -83,7 +83,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 /// By their calls, where a read is wrong by itself.
-fn judge(txns: &Transactions, level: Level) -> Result<Report, BadCall> {
+fn check_flat(txns: &Transactions, level: Level) -> Result<Report, BadCall> {
     if let Some(report) = check_transactions(txns, level, &Options::default()) {
         return Ok(report);
     }
@@ -96,7 +96,7 @@ fn judge(txns: &Transactions, level: Level) -> Result<Report, BadCall> {
 }
 
 #[expect(clippy::print_stdout, reason = "it is what an example is for")]
-fn say(line: &str) {
+fn print_line(line: &str) {
     println!("{line}");
 }
 
@@ -111,13 +111,13 @@ fn processor_seconds() -> Result<f64, Box<dyn std::error::Error>> {
     Ok(nanoseconds as f64 / 1e9)
 }
 
-fn say_memory() -> Result<(), Box<dyn std::error::Error>> {
+fn print_memory() -> Result<(), Box<dyn std::error::Error>> {
     let status = std::fs::read_to_string("/proc/self/status")?;
     let most = status
         .lines()
         .find(|line| line.starts_with("VmHWM"))
         .unwrap_or_default();
-    say(most);
+    print_line(most);
     Ok(())
 }
 
@@ -131,9 +131,9 @@ fn time<E: std::error::Error + 'static>(
     let seconds = processor_seconds()? - started;
     let per_second = txns as f64 / seconds.max(1e-9);
     let levels = |levels: Vec<Level>| levels.into_iter().map(Level::name).collect::<Vec<_>>().join(", ");
-    let (held, broken) = (levels(report.strongest_held()), levels(report.weakest_broken()));
-    say(&format!(
-        "{what}: {seconds:.2} s, {per_second:.0} transactions a second; held: {held}; broken: {broken}"
+    let (held, violated) = (levels(report.strongest_held()), levels(report.weakest_broken()));
+    print_line(&format!(
+        "{what}: {seconds:.2} s, {per_second:.0} transactions a second; held: {held}; broken: {violated}"
     ));
     Ok(())
 }

@@ -9,7 +9,7 @@ use splitbrain_checker::model::BadCall;
 
 use super::transaction;
 use crate::messages::shown;
-use crate::micro_ops::{Deed, MicroOp, sequence};
+use crate::micro_ops::{MicroOp, MicroOpKind, sequence};
 use crate::txns::bad_call;
 
 type Balances = BTreeMap<Datum, i64>;
@@ -43,19 +43,25 @@ impl Bank {
             .flat_map(Balances::keys)
             .collect();
         let call = |(call, amounts): (&Call, &Option<Balances>)| {
-            let op = |deed: Deed, account: &Datum, amount: i64| {
-                MicroOp::new(deed, account, &Datum::Int(amount)).datum()
+            let op = |kind: MicroOpKind, account: &Datum, amount: i64| {
+                MicroOp::new(kind, account, &Datum::Int(amount)).datum()
             };
             let ops = match amounts {
                 None => Vec::new(),
                 Some(moved) if is_transfer(call) => moved
                     .iter()
-                    .map(|(account, by)| op(Deed::Increment, account, *by))
+                    .map(|(account, by)| op(MicroOpKind::Increment, account, *by))
                     .collect(),
                 // Some tests delete an account that is empty.
                 Some(read) => accounts
                     .iter()
-                    .map(|account| op(Deed::Read, account, read.get(account).copied().unwrap_or(0)))
+                    .map(|account| {
+                        op(
+                            MicroOpKind::Read,
+                            account,
+                            read.get(account).copied().unwrap_or(0),
+                        )
+                    })
                     .collect(),
             };
             transaction(call, ops)
@@ -78,11 +84,11 @@ impl Bank {
 
 /// The amount that a transfer adds to each account, or the balances that a successful read returned.
 fn amounts(call: &Call) -> Result<Option<Balances>, String> {
-    let answer = call
+    let result = call
         .answer
         .as_ref()
-        .filter(|answer| call.outcome == Outcome::Ok && **answer != Datum::Nil);
-    let (amounts, expected, found) = match (&*call.f, answer) {
+        .filter(|result| call.outcome == Outcome::Ok && **result != Datum::Nil);
+    let (amounts, expected, found) = match (&*call.f, result) {
         _ if call.key.is_some() => {
             return Err(
                 "isolation levels can be checked for only one bank at a time; omit --consistency".to_owned(),
@@ -98,10 +104,10 @@ fn amounts(call: &Call) -> Result<Option<Balances>, String> {
             "a transfer must be {:from account, :to account, :amount integer}",
             &call.argument,
         ),
-        ("read", Some(answer)) => (
-            balances(answer),
+        ("read", Some(result)) => (
+            balances(result),
             "a bank read must have an integer for each account",
-            answer,
+            result,
         ),
         ("read", None) => return Ok(None),
         (other, _) => {

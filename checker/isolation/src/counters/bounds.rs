@@ -14,23 +14,25 @@ pub(super) fn anomalies(counted: &Counted<'_>) -> Vec<Anomaly> {
     let mut found: Vec<Anomaly> = wrong_total(counted).into_iter().collect();
     for (key, counter) in &counted.counters {
         let Some(initial) = counter.initial else { continue };
-        let mut look = |kind: AnomalyKind, order: Order, why: &str, range: &dyn Fn(&Step) -> Range| {
-            found.extend(counter.reads.iter().find_map(|read| {
-                let Range(least, most) = range(read).plus(Range(initial, initial));
-                let bound = read.value.clamp(least, most);
-                let side = if read.value < least { "least" } else { "most" };
-                let sentence = || {
-                    format!(
-                        "T1 read {} from {key}, which is at {side} {bound} {why}",
-                        read.value
-                    )
-                };
-                (bound != read.value).then(|| Anomaly::told(kind, order, &[read.txn], sentence()))
-            }));
-        };
+        let mut check_bounds =
+            |kind: AnomalyKind, order: Order, why: &str, range: &dyn Fn(&Step) -> Range| {
+                found.extend(counter.reads.iter().find_map(|read| {
+                    let Range(least, most) = range(read).plus(Range(initial, initial));
+                    let bound = read.value.clamp(least, most);
+                    let side = if read.value < least { "least" } else { "most" };
+                    let sentence = || {
+                        format!(
+                            "T1 read {} from {key}, which is at {side} {bound} {why}",
+                            read.value
+                        )
+                    };
+                    (bound != read.value)
+                        .then(|| Anomaly::with_explanation(kind, order, &[read.txn], sentence()))
+                }));
+            };
         let outcome = |step: &Step| counted.call(step.txn).outcome;
         let all = Range::of_any(counter.increments.iter());
-        look(
+        check_bounds(
             AnomalyKind::GarbageRead,
             Order::Free,
             "whichever increments took effect",
@@ -42,14 +44,14 @@ pub(super) fn anomalies(counted: &Counted<'_>) -> Vec<Anomaly> {
                 .iter()
                 .filter(|step| outcome(step) != Outcome::Fail),
         );
-        look(
+        check_bounds(
             AnomalyKind::G1a,
             Order::Free,
             "excluding the increments that failed",
             &|_| possible,
         );
         let sessions = sessions(counted, counter);
-        look(
+        check_bounds(
             AnomalyKind::FracturedRead,
             Order::Session,
             "after the increments of its own process",
@@ -78,7 +80,7 @@ pub(super) fn anomalies(counted: &Counted<'_>) -> Vec<Anomaly> {
         );
         let why = "including the increments that completed before T1 began, and excluding those that began after \
              it";
-        look(AnomalyKind::FracturedRead, Order::RealTime, why, &|read| {
+        check_bounds(AnomalyKind::FracturedRead, Order::RealTime, why, &|read| {
             let possible = begun.before(end_ns(counted, read).saturating_add(1));
             possible.plus(returned.before(counted.call(read.txn).invoked_ns))
         });
@@ -137,15 +139,15 @@ struct Running<T>(Vec<(T, Range)>);
 
 impl<T: Copy + Ord> Running<T> {
     fn of(mut ranges: Vec<(T, Range)>) -> Self {
-        ranges.sort_by_key(|(moment, _)| *moment);
+        ranges.sort_by_key(|(time, _)| *time);
         for at in 1..ranges.len() {
             ranges[at].1 = ranges[at].1.plus(ranges[at - 1].1);
         }
         Self(ranges)
     }
 
-    fn before(&self, moment: T) -> Range {
-        let earlier = &self.0[..self.0.partition_point(|(at, _)| *at < moment)];
+    fn before(&self, time: T) -> Range {
+        let earlier = &self.0[..self.0.partition_point(|(at, _)| *at < time)];
         earlier.last().map_or(Range(0, 0), |(_, sum)| *sum)
     }
 }
@@ -178,7 +180,7 @@ fn wrong_total(counted: &Counted<'_>) -> Option<Anomaly> {
     let sentence = format!(
         "T1 read a total of {total} and {other} {expected}, though no complete transaction changes the total"
     );
-    Some(Anomaly::told(
+    Some(Anomaly::with_explanation(
         AnomalyKind::FracturedRead,
         Order::Free,
         &calls,

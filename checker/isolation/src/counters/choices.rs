@@ -9,7 +9,7 @@ use super::{Counted, Counter, Step};
 use crate::anomaly::{Anomalies, AnomalyKind};
 use crate::level::Level;
 use crate::limits::Limits;
-use crate::micro_ops::{Deed, MicroOp};
+use crate::micro_ops::{MicroOp, MicroOpKind};
 use crate::report::{Report, Standing, check_traceable};
 
 /// The maximum number of increments of a counter.
@@ -23,7 +23,7 @@ type Choice = ((u32, usize), Vec<Datum>);
 /// Checks the counters as sets, for every combination. Returns `None` if there are too many.
 pub(super) fn check(
     counted: &Counted<'_>,
-    wanted: &[Level],
+    requested: &[Level],
     limits: &Limits,
 ) -> Result<Option<Report>, BadCall> {
     let Some(choices) = choices(counted, limits) else {
@@ -34,7 +34,7 @@ pub(super) fn check(
         let add = |step: &Step| {
             (
                 (step.txn, step.at),
-                MicroOp::new(Deed::Add, key, &element(step)).datum(),
+                MicroOp::new(MicroOpKind::Add, key, &element(step)).datum(),
             )
         };
         ops.extend(counter.increments.iter().map(add));
@@ -45,8 +45,8 @@ pub(super) fn check(
             ops.insert(*read, sets[way % sets.len()].clone());
             way /= sets.len();
         }
-        let report = check_traceable(&counted.with(&ops), wanted, limits)?;
-        if report.those(Standing::Held).len() == wanted.len() {
+        let report = check_traceable(&counted.with(&ops), requested, limits)?;
+        if report.levels_with(Standing::Held).len() == requested.len() {
             return Ok(Some(report));
         }
         reports.push(report);
@@ -65,10 +65,12 @@ fn choices(counted: &Counted<'_>, limits: &Limits) -> Option<Vec<Choice>> {
     let mut choices = Vec::new();
     for (key, counter) in &counted.counters {
         for read in &counter.reads {
-            limits.look(0).ok()?;
+            limits.check(0).ok()?;
             let sets = sets(counter, read.value)?;
             work = work.checked_mul(sets.len()).filter(|work| *work <= OPS_MAX)?;
-            let reads = sets.iter().map(|set| MicroOp::new(Deed::Read, key, set).datum());
+            let reads = sets
+                .iter()
+                .map(|set| MicroOp::new(MicroOpKind::Read, key, set).datum());
             choices.push(((read.txn, read.at), reads.collect()));
         }
     }
@@ -103,16 +105,16 @@ fn sets(counter: &Counter, sum: i128) -> Option<Vec<Datum>> {
 fn best_of(reports: &[Report]) -> Option<Report> {
     let mut best = reports
         .iter()
-        .min_by_key(|report| report.those(Standing::Broken).len())?
+        .min_by_key(|report| report.levels_with(Standing::Broken).len())?
         .clone();
     if reports.len() == 1 {
         return Some(best);
     }
     for (level, standing) in &mut best.levels {
-        let is_in_some = |wanted: &Standing| {
+        let is_in_some = |requested: &Standing| {
             reports
                 .iter()
-                .any(|report| report.standing(*level) == Some(*wanted))
+                .any(|report| report.standing(*level) == Some(*requested))
         };
         *standing = [Standing::Held, Standing::Undecided]
             .into_iter()

@@ -21,7 +21,7 @@ use crate::anomaly::Anomaly;
 use crate::level::{Isolation, Level};
 use crate::limits::Limits;
 use crate::messages::shown;
-use crate::micro_ops::{Deed, MicroOp, micro_ops};
+use crate::micro_ops::{MicroOp, MicroOpKind, micro_ops};
 use crate::report::{Report, Standing, check_traceable};
 use crate::txns::bad_call;
 
@@ -36,7 +36,7 @@ pub(crate) fn are_in(calls: &Calls) -> bool {
         let mut found = false;
         // An invalid call is reported later, when it is parsed.
         let _ = micro_ops(call, |op| {
-            found |= op.deed == Deed::Increment;
+            found |= op.kind == MicroOpKind::Increment;
             Ok(())
         });
         found
@@ -47,11 +47,11 @@ pub(crate) fn are_in(calls: &Calls) -> bool {
         .any(|call| bank::is_transfer(call) || increments(call))
 }
 
-/// Checks the `wanted` levels.
+/// Checks the `requested` levels.
 ///
 /// # Errors
 /// If a call is not a valid transaction, or a counter is used as another type.
-pub(crate) fn check(calls: &Calls, wanted: &[Level], limits: &Limits) -> Result<Report, BadCall> {
+pub(crate) fn check(calls: &Calls, requested: &[Level], limits: &Limits) -> Result<Report, BadCall> {
     let bank = Bank::of(calls)?;
     let counted = Counted::of(bank.as_ref().map_or(calls, |bank| &bank.calls), bank.as_ref())?;
     let decide = |levels: &[Level]| match choices::check(&counted, levels, limits)? {
@@ -61,20 +61,20 @@ pub(crate) fn check(calls: &Calls, wanted: &[Level], limits: &Limits) -> Result<
     // A bank read does not record the order of its accounts, which monotonic atomic view needs. That level is therefore
     // violated if the next weaker one is, and holds if the next stronger one does.
     let needs_order = |level: &Level| bank.is_some() && level.isolation == Isolation::MonotonicAtomicView;
-    let judged_as = |isolation: Isolation| -> Vec<Level> {
+    let checked_as = |isolation: Isolation| -> Vec<Level> {
         let replaced = |level: &Level| match needs_order(level) {
             true => Level { isolation, ..*level },
             false => *level,
         };
-        wanted.iter().map(replaced).collect()
+        requested.iter().map(replaced).collect()
     };
-    let mut report = decide(&judged_as(Isolation::ReadCommitted))?;
-    if wanted.iter().any(needs_order) {
-        let above = decide(&judged_as(Isolation::ReadAtomic))?;
-        for ((judged, (_, above)), level) in report.levels.iter_mut().zip(above.levels).zip(wanted) {
-            judged.0 = *level;
-            if needs_order(level) && judged.1 == Standing::Held && above != Standing::Held {
-                judged.1 = Standing::Undecided;
+    let mut report = decide(&checked_as(Isolation::ReadCommitted))?;
+    if requested.iter().any(needs_order) {
+        let above = decide(&checked_as(Isolation::ReadAtomic))?;
+        for ((checked, (_, above)), level) in report.levels.iter_mut().zip(above.levels).zip(requested) {
+            checked.0 = *level;
+            if needs_order(level) && checked.1 == Standing::Held && above != Standing::Held {
+                checked.1 = Standing::Undecided;
                 report.unclear.get_or_insert_with(|| UNORDERED.to_owned());
             }
         }
@@ -115,7 +115,7 @@ impl<'a> Counted<'a> {
         for (txn, call) in (0..).zip(&calls.calls) {
             let mut own = Vec::new();
             let taken = micro_ops(call, |op| {
-                own.extend((op.deed != Deed::Read || call.outcome == Outcome::Ok).then_some(op));
+                own.extend((op.kind != MicroOpKind::Read || call.outcome == Outcome::Ok).then_some(op));
                 Ok(())
             });
             taken.map_err(|why| bad_call(calls, txn, why))?;
@@ -123,7 +123,7 @@ impl<'a> Counted<'a> {
         }
         let all = || ops.iter().flatten();
         let written: BTreeSet<&Datum> = all()
-            .filter(|op| op.deed != Deed::Read)
+            .filter(|op| op.kind != MicroOpKind::Read)
             .map(|op| op.key)
             .collect();
         let each = match &calls.initial {
@@ -146,7 +146,7 @@ impl<'a> Counted<'a> {
         };
         // The type of a key that is never written follows from its reads.
         let counts = |op: &&MicroOp<'_>| {
-            op.deed == Deed::Increment
+            op.kind == MicroOpKind::Increment
                 || is_named(op.key)
                 || (op.value.as_int().is_some() && !written.contains(op.key))
         };
@@ -172,10 +172,10 @@ impl<'a> Counted<'a> {
                     at,
                     value: value.into(),
                 };
-                match (op.deed, op.value) {
-                    (Deed::Increment, Datum::Int(amount)) => counter.increments.push(step(*amount)),
-                    (Deed::Read, Datum::Int(sum)) => counter.reads.push(step(*sum)),
-                    (Deed::Read, Datum::Nil) => counter.reads.push(step(0)),
+                match (op.kind, op.value) {
+                    (MicroOpKind::Increment, Datum::Int(amount)) => counter.increments.push(step(*amount)),
+                    (MicroOpKind::Read, Datum::Int(sum)) => counter.reads.push(step(*sum)),
+                    (MicroOpKind::Read, Datum::Nil) => counter.reads.push(step(0)),
                     _ => {
                         let why = format!(
                             "the key {} is a counter, so its increments and reads must be integers; found {}",
@@ -227,12 +227,13 @@ impl<'a> Counted<'a> {
     }
 
     /// Decides what can be decided without knowing which increments a read saw.
-    fn check_long(&self, wanted: &[Level], limits: &Limits) -> Result<Report, BadCall> {
+    fn check_long(&self, requested: &[Level], limits: &Limits) -> Result<Report, BadCall> {
         // A violation by the other objects is final, but a level that they satisfy may still be violated by the
         // counters.
-        let mut report = check_traceable(&self.with(&BTreeMap::new()), wanted, limits)?;
+        let mut report = check_traceable(&self.with(&BTreeMap::new()), requested, limits)?;
         let mut found = bounds::anomalies(self);
-        let is_broken = |level: &Level, found: &[Anomaly]| found.iter().any(|anomaly| anomaly.breaks(*level));
+        let is_violated =
+            |level: &Level, found: &[Anomaly]| found.iter().any(|anomaly| anomaly.breaks(*level));
         let mut is_serial = false;
         if found.is_empty() && report.anomalies.is_empty() {
             match serial::search(self, limits) {
@@ -243,7 +244,7 @@ impl<'a> Counted<'a> {
             }
         }
         for (level, standing) in &mut report.levels {
-            if is_broken(level, &found) {
+            if is_violated(level, &found) {
                 *standing = Standing::Broken;
             } else if is_serial {
                 *standing = Standing::Held;
@@ -258,7 +259,7 @@ impl<'a> Counted<'a> {
                 });
             }
         }
-        found.retain(|anomaly| wanted.iter().any(|level| anomaly.breaks(*level)));
+        found.retain(|anomaly| requested.iter().any(|level| anomaly.breaks(*level)));
         report.anomalies.extend(found);
         report
             .anomalies

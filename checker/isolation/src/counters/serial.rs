@@ -10,8 +10,8 @@ use splitbrain_checker::sort::SortByInts;
 use super::Counted;
 use crate::anomaly::{Anomaly, AnomalyKind};
 use crate::level::Level;
-use crate::limits::{Limits, Spent};
-use crate::micro_ops::{Deed, MicroOp, sequence};
+use crate::limits::{LimitExceeded, Limits};
+use crate::micro_ops::{MicroOp, MicroOpKind, sequence};
 
 /// The anomaly that violates strict serializability, or `None` if it holds. Versions are ignored.
 ///
@@ -42,15 +42,17 @@ pub(super) fn search(counted: &Counted<'_>, limits: &Limits) -> Result<Option<An
             let sentence = "no serial order of transactions that respects real time explains the reads up to the \
                  completion of T1";
             let culprit = [txns[stuck.culprit as usize]];
-            Ok(Some(Anomaly::told(
+            Ok(Some(Anomaly::with_explanation(
                 AnomalyKind::against(isolation),
                 order,
                 &culprit,
                 sentence.to_owned(),
             )))
         }
-        ModelVerdict::Unknown(_) => Err(limits.look(0).err().unwrap_or(Spent::Memory).to_string()),
-        ModelVerdict::Linearizable(_) | ModelVerdict::Disagreement => Err(Spent::Untold.to_string()),
+        ModelVerdict::Unknown(_) => Err(limits.check(0).err().unwrap_or(LimitExceeded::Memory).to_string()),
+        ModelVerdict::Linearizable(_) | ModelVerdict::Disagreement => {
+            Err(LimitExceeded::Inconclusive.to_string())
+        }
     }
 }
 
@@ -80,7 +82,7 @@ impl<'a> Object<'a> {
     /// Applies a micro-op, and returns whether its result is legal.
     fn apply(&mut self, op: &MicroOp<'a>) -> bool {
         let number = i128::from(op.value.as_int().unwrap_or(0));
-        if op.deed == Deed::Read {
+        if op.kind == MicroOpKind::Read {
             return match self {
                 Self::Counter(sum) => *sum.get_or_insert(number) == number,
                 Self::Register(value) => *value == op.value,
@@ -108,16 +110,17 @@ impl<'a> Store<'a> {
         let mut objects = BTreeMap::new();
         // The type of a key follows from its writes, or from its reads if it is never written.
         let mut ops: Vec<&MicroOp<'a>> = counted.ops.iter().flatten().collect();
-        ops.sort_by_ints(|op| (op.deed == Deed::Read, *op.value == Datum::Nil));
+        ops.sort_by_ints(|op| (op.kind == MicroOpKind::Read, *op.value == Datum::Nil));
         for op in ops {
             objects.entry(op.key).or_insert_with(|| {
-                match (counted.counters.get(op.key), op.deed, op.value) {
+                match (counted.counters.get(op.key), op.kind, op.value) {
                     (Some(counter), ..) => Object::Counter(counter.initial),
-                    (_, Deed::Read, value) if register == Object::Register(value) => register.clone(),
-                    (_, Deed::Append, _) | (_, Deed::Read, Datum::Vector(_) | Datum::List(_)) => {
-                        Object::List(Vec::new())
+                    (_, MicroOpKind::Read, value) if register == Object::Register(value) => register.clone(),
+                    (_, MicroOpKind::Append, _)
+                    | (_, MicroOpKind::Read, Datum::Vector(_) | Datum::List(_)) => Object::List(Vec::new()),
+                    (_, MicroOpKind::Add, _) | (_, MicroOpKind::Read, Datum::Set(_)) => {
+                        Object::Set(BTreeSet::new())
                     }
-                    (_, Deed::Add, _) | (_, Deed::Read, Datum::Set(_)) => Object::Set(BTreeSet::new()),
                     _ => register.clone(),
                 }
             });
@@ -137,13 +140,13 @@ impl<'a> Model for Store<'a> {
 
     fn step(&self, state: &Self::State, txn: &Self::Op) -> Vec<Self::State> {
         let mut after = state.clone();
-        let answers = txn.iter().all(|(place, op)| after[*place].apply(op));
-        answers.then_some(after).into_iter().collect()
+        let is_legal = txn.iter().all(|(place, op)| after[*place].apply(op));
+        is_legal.then_some(after).into_iter().collect()
     }
 
     fn is_pure(&self, txn: &Self::Op) -> bool {
         txn.iter()
-            .all(|(place, op)| op.deed == Deed::Read && self.0[*place] != Object::Counter(None))
+            .all(|(place, op)| op.kind == MicroOpKind::Read && self.0[*place] != Object::Counter(None))
     }
 
     fn state_bytes(&self, state: &Self::State) -> usize {

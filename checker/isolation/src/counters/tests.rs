@@ -3,13 +3,13 @@ use splitbrain_checker::codec::edn_value;
 
 use super::{Counted, choices};
 use crate::limits::Limits;
-use crate::micro_ops::{Deed, MicroOp, micro_ops, sequence};
+use crate::micro_ops::{MicroOp, MicroOpKind, micro_ops, sequence};
 use crate::testing::cases::{calls, expect, found};
 use crate::testing::generate::{Objects, history};
 use crate::{Level, Options, Standing, check_levels, testing};
 
 #[test]
-fn sums_are_made_up_in_the_way_that_breaks_least() {
+fn sums_are_decomposed_to_violate_the_fewest_levels() {
     expect("[[:inc :x 1]]\n[[:inc :x 1]]\n[[:r :x 1] [:r :y 0]]", "", "");
     expect("fail [[:inc :x 1]]\ninfo [[:inc :x 1]]\n[[:r :x 1]]", "", "");
     expect("fail [[:inc :x 1]]\n[[:r :x 1]]", "read-committed", "G1a");
@@ -24,7 +24,7 @@ fn sums_are_made_up_in_the_way_that_breaks_least() {
 }
 
 #[test]
-fn an_increment_that_is_lost_among_many_is_missed() {
+fn a_lost_increment_is_found_among_many() {
     let many: String = (0..100)
         .map(|at| format!("{}-{} [[:inc :x 1]]\n", 2 * at, 2 * at + 3))
         .collect();
@@ -37,7 +37,7 @@ fn an_increment_that_is_lost_among_many_is_missed() {
 }
 
 #[test]
-fn half_of_a_transactions_increments_is_an_intermediate_value() {
+fn a_partial_increment_is_an_intermediate_value() {
     assert_eq!(
         found("[[:inc :x 1] [:inc :x 2]]\n[[:r :x 1]]")[0],
         "read-committed"
@@ -53,7 +53,7 @@ fn a_long_history_does_not_pass_against_its_versions() {
 }
 
 #[test]
-fn each_counter_may_begin_with_a_value_of_its_own() {
+fn each_counter_may_have_its_own_initial_value() {
     let mut calls = calls("[[:inc :x 1] [:r :x 101] [:r :y 0] [:r :z nil] [:w :z 1]]");
     calls.initial = edn_value("{:x 100}");
     assert_eq!(
@@ -65,7 +65,7 @@ fn each_counter_may_begin_with_a_value_of_its_own() {
 }
 
 #[test]
-fn a_beginning_that_is_none_of_counters_is_refused() {
+fn an_invalid_initial_value_is_rejected() {
     for (initial, why) in [
         (
             "{:x 5, :y nil}",
@@ -82,7 +82,7 @@ fn a_beginning_that_is_none_of_counters_is_refused() {
 }
 
 #[test]
-fn a_counter_is_nothing_else() {
+fn a_counter_used_as_another_type_is_rejected() {
     for other in ["[:w :x 1]", "[:r :x [1]]", "[:inc :x 0.5]"] {
         let bad = check_levels(&calls(&format!("[[:inc :x 1] {other}]")), &Options::default()).unwrap_err();
         assert!(
@@ -99,13 +99,16 @@ fn counting(mut calls: Calls) -> Calls {
     for call in &mut calls.calls {
         let mut ops = Vec::new();
         let taken = micro_ops(call, |op| {
-            ops.push(match (op.deed, sequence(op.value)) {
-                (Deed::Append, _) => {
-                    MicroOp::new(Deed::Increment, op.key, &Datum::Int(amount(op.value))).datum()
+            ops.push(match (op.kind, sequence(op.value)) {
+                (MicroOpKind::Append, _) => {
+                    MicroOp::new(MicroOpKind::Increment, op.key, &Datum::Int(amount(op.value))).datum()
                 }
-                (_, Some(list)) => {
-                    MicroOp::new(Deed::Read, op.key, &Datum::Int(list.iter().map(amount).sum())).datum()
-                }
+                (_, Some(list)) => MicroOp::new(
+                    MicroOpKind::Read,
+                    op.key,
+                    &Datum::Int(list.iter().map(amount).sum()),
+                )
+                .datum(),
                 _ => op.datum(),
             });
             Ok(())
@@ -117,10 +120,10 @@ fn counting(mut calls: Calls) -> Calls {
 }
 
 #[test]
-fn what_is_said_of_long_histories_is_what_all_ways_show() {
+fn verdicts_on_long_histories_agree_with_exhaustive_search() {
     let (all, options): (Vec<Level>, _) = (Level::all().collect(), Options::default());
     let limits = Limits::new(&options);
-    let mut broken = 0;
+    let mut violated = 0;
     for seed in 0..testing::cases(300) {
         let objects = [Objects::Lists, Objects::Both][seed as usize % 2];
         let lists = testing::calls(&history(seed, objects, 4));
@@ -142,18 +145,18 @@ fn what_is_said_of_long_histories_is_what_all_ways_show() {
                 found == *standing || found == Standing::Undecided,
                 "{level} of {seed}: {long:?}"
             );
-            let is_told = exact.anomalies.iter().any(|anomaly| anomaly.breaks(*level));
-            assert_eq!(is_told, *standing == Standing::Broken, "{level} of {seed}");
+            let is_reported = exact.anomalies.iter().any(|anomaly| anomaly.breaks(*level));
+            assert_eq!(is_reported, *standing == Standing::Broken, "{level} of {seed}");
             // A sum tells less than the list.
             assert!(
                 of_lists.standing(*level) == Some(Standing::Broken) || *standing == Standing::Held,
                 "{level} of {seed}"
             );
         }
-        broken += u64::from(long.those(Standing::Broken).len() > 1);
+        violated += u64::from(long.levels_with(Standing::Broken).len() > 1);
     }
     assert!(
-        broken > testing::cases(300) / 10,
-        "only {broken} broke more than one level"
+        violated > testing::cases(300) / 10,
+        "only {violated} broke more than one level"
     );
 }

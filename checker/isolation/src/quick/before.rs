@@ -11,7 +11,7 @@ pub(super) struct Known<'r> {
 }
 
 /// The precedences that the level implies, as a linked list of predecessors for each transaction.
-pub(super) struct Concluded {
+pub(super) struct Inferred {
     /// The head of each transaction's list in `links`, or [`NONE`].
     chains: Vec<u32>,
     links: Vec<Link>,
@@ -24,7 +24,7 @@ struct Link {
     next: u32,
 }
 
-impl Concluded {
+impl Inferred {
     pub(super) fn of(txns: usize) -> Self {
         Self {
             chains: vec![NONE; txns],
@@ -96,14 +96,14 @@ impl<'r> Known<'r> {
     }
 
     /// A topological order of all transactions, if there is one. It is built from the end (Kahn 1962).
-    pub(super) fn sorted(&self, concluded: &Concluded) -> Option<Vec<u32>> {
+    pub(super) fn sorted(&self, inferred: &Inferred) -> Option<Vec<u32>> {
         let count = self.registers.len();
         // For each transaction, the number of successors that are not yet sorted.
         let mut left = vec![0_u32; count];
         for txn in 0..count as u32 {
             let mut take = |before: u32| left[before as usize] += 1;
             self.each(txn, &mut take);
-            concluded.each(txn, take);
+            inferred.each(txn, take);
         }
         let mut sorted: Vec<u32> = Vec::with_capacity(count);
         sorted.extend((0..count as u32).filter(|txn| left[*txn as usize] == 0));
@@ -117,7 +117,7 @@ impl<'r> Known<'r> {
                 }
             };
             self.each(txn, &mut take);
-            concluded.each(txn, take);
+            inferred.each(txn, take);
         }
         sorted.reverse();
         (sorted.len() == count).then_some(sorted)

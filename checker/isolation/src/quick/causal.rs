@@ -2,7 +2,7 @@
 //!
 //! The happens-before relation is kept as vector clocks over the sessions, a few sessions at a time.
 
-use super::before::{Concluded, Known};
+use super::before::{Inferred, Known};
 use super::registers::{INITIAL, Registers, Seen};
 use crate::csr::Lists;
 use crate::limits::Limits;
@@ -21,13 +21,13 @@ impl Place for i32 {}
 
 /// Infers write orders from each transaction's predecessors. Returns `None` on a contradiction, or if the check was not
 /// completed.
-pub(super) fn conclude(known: &Known<'_>, concluded: &mut Concluded, limits: &Limits) -> Option<()> {
-    let sorted = known.sorted(concluded)?;
+pub(super) fn infer(known: &Known<'_>, inferred: &mut Inferred, limits: &Limits) -> Option<()> {
+    let sorted = known.sorted(inferred)?;
     let places = places(known.registers)?;
     let longest = places.iter().max().copied().unwrap_or(0);
     match i16::try_from(longest).is_ok() {
-        true => compare::<i16>(known, &sorted, &places, concluded, limits),
-        false => compare::<i32>(known, &sorted, &places, concluded, limits),
+        true => compare::<i16>(known, &sorted, &places, inferred, limits),
+        false => compare::<i32>(known, &sorted, &places, inferred, limits),
     }
 }
 
@@ -116,14 +116,14 @@ impl Writes {
         (lane < LANES).then_some(lane)
     }
 
-    /// Calls `tell` with each current session's last write of a key that precedes `clock`, unless it also precedes
+    /// Calls `visit` with each current session's last write of a key that precedes `clock`, unless it also precedes
     /// `known`.
     fn between<P: Place>(
         &mut self,
         key: u32,
         known: &[P; LANES],
         clock: &[P; LANES],
-        mut tell: impl FnMut(u32) -> Option<()>,
+        mut visit: impl FnMut(u32) -> Option<()>,
     ) -> Option<()> {
         let (all, end) = (self.by_key.all(), self.by_key.start(key as usize + 1));
         let mut at = self.starts[key as usize] as usize;
@@ -139,7 +139,7 @@ impl Writes {
                 let count = all[at..next].partition_point(|write| write.place <= clock[lane].into());
                 let last = all[at..at + count].last();
                 if let Some(last) = last.filter(|last| last.place > known[lane].into()) {
-                    tell(last.txn)?;
+                    visit(last.txn)?;
                 }
             }
             at = next;
@@ -152,35 +152,35 @@ fn compare<P: Place>(
     known: &Known<'_>,
     sorted: &[u32],
     places: &[i32],
-    concluded: &mut Concluded,
+    inferred: &mut Inferred,
     limits: &Limits,
 ) -> Option<()> {
     let registers = known.registers;
     let mut writes = Writes::of(registers, places);
-    let nobody = [P::default(); LANES];
+    let empty_clock = [P::default(); LANES];
     // The clock of each transaction, including itself.
-    let mut clocks = vec![nobody; registers.len()];
+    let mut clocks = vec![empty_clock; registers.len()];
     for first in (0..registers.sessions() as u32).step_by(LANES) {
-        limits.look(size_of_val(&clocks[..]) + concluded.bytes()).ok()?;
+        limits.check(size_of_val(&clocks[..]) + inferred.bytes()).ok()?;
         writes.first = first;
         for txn in sorted.iter().copied() {
-            let mut clock = nobody;
+            let mut clock = empty_clock;
             known.each(txn, |before| {
                 for (ours, theirs) in clock.iter_mut().zip(&clocks[before as usize]) {
                     *ours = (*ours).max(*theirs);
                 }
             });
-            let seen: &[Seen] = match clock == nobody {
+            let seen: &[Seen] = match clock == empty_clock {
                 true => &[],
                 false => registers.seen.of(txn as usize),
             };
             for Seen { key, writer } in seen.iter().copied() {
                 // The writer's predecessors already precede its write.
                 let before_writer = match writer {
-                    INITIAL => &nobody,
+                    INITIAL => &empty_clock,
                     writer => &clocks[writer as usize],
                 };
-                writes.between(key, before_writer, &clock, |before| concluded.add(before, writer))?;
+                writes.between(key, before_writer, &clock, |before| inferred.add(before, writer))?;
             }
             if let Some(lane) = writes.lane(registers.session[txn as usize]) {
                 clock[lane] = P::try_from(places[txn as usize]).ok()?.max(clock[lane]);

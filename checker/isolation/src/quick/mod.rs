@@ -14,7 +14,7 @@ use splitbrain_checker::codec::Transactions;
 use crate::graph::TXNS_MAX;
 use crate::level::{Isolation, Level, Order};
 use crate::limits::Limits;
-use before::{Concluded, Known};
+use before::{Inferred, Known};
 use registers::Registers;
 
 /// The memory per transaction and per micro-op, in bytes.
@@ -29,22 +29,22 @@ pub(crate) fn is_kept(txns: &Transactions, level: Level, limits: &Limits) -> boo
 
 fn prove(txns: &Transactions, level: Level, limits: &Limits) -> Option<()> {
     let bytes = BYTES_PER_TXN * txns.len() + BYTES_PER_MICRO_OP * txns.all_micro_ops().len();
-    limits.look(bytes).ok()?;
+    limits.check(bytes).ok()?;
     let registers = Registers::of(txns)?;
     let known = Known::of(&registers, level.order == Order::Session);
-    let mut concluded = Concluded::of(registers.len());
+    let mut inferred = Inferred::of(registers.len());
     match level.isolation {
-        Isolation::MonotonicAtomicView => reads::compare(&registers, false, &mut concluded)?,
+        Isolation::MonotonicAtomicView => reads::compare(&registers, false, &mut inferred)?,
         Isolation::ReadAtomic => {
-            reads::compare(&registers, true, &mut concluded)?;
+            reads::compare(&registers, true, &mut inferred)?;
             if level.order == Order::Session {
-                reads::compare_with_session(&registers, &mut concluded)?;
+                reads::compare_with_session(&registers, &mut inferred)?;
             }
         }
-        Isolation::Causal => causal::conclude(&known, &mut concluded, limits)?,
+        Isolation::Causal => causal::infer(&known, &mut inferred, limits)?,
         // These levels require only acyclic information flow.
         _ => {}
     }
-    limits.look(bytes + concluded.bytes()).ok()?;
-    known.sorted(&concluded).map(drop)
+    limits.check(bytes + inferred.bytes()).ok()?;
+    known.sorted(&inferred).map(drop)
 }

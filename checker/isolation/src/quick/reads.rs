@@ -1,6 +1,6 @@
 //! Monotonic atomic view and read atomic, which constrain what a transaction sees of the writers that it reads from.
 
-use super::before::Concluded;
+use super::before::Inferred;
 use super::registers::{INITIAL, Registers, Seen};
 use crate::numbers::NONE;
 
@@ -21,7 +21,7 @@ impl Noted {
 
 /// If a transaction saw one effect of a writer, and a different writer's version of another key, infers that the first
 /// wrote that key earlier. With `is_atomic`, the order of the reads does not matter. Returns `None` on a contradiction.
-pub(super) fn compare(registers: &Registers, is_atomic: bool, concluded: &mut Concluded) -> Option<()> {
+pub(super) fn compare(registers: &Registers, is_atomic: bool, inferred: &mut Inferred) -> Option<()> {
     let mut reads = Reads {
         registers,
         is_atomic,
@@ -32,7 +32,7 @@ pub(super) fn compare(registers: &Registers, is_atomic: bool, concluded: &mut Co
     let mut txns = (0..registers.len() as u32).filter(|txn| registers.seen.of(*txn as usize).len() > 1);
     txns.try_for_each(|txn| {
         reads.note(txn)?;
-        reads.conclude(txn, concluded)
+        reads.infer(txn, inferred)
     })
 }
 
@@ -63,13 +63,13 @@ impl Reads<'_> {
 
     /// Iterates from the last read to the first, so that the entry of a key is its next read, unless all reads are
     /// already recorded.
-    fn conclude(&mut self, txn: u32, concluded: &mut Concluded) -> Option<()> {
+    fn infer(&mut self, txn: u32, inferred: &mut Inferred) -> Option<()> {
         let seen = self.registers.seen.of(txn as usize);
         for (at, Seen { key, writer }) in seen.iter().copied().enumerate().rev() {
             let mut meet = |key: u32| {
                 let other = self.writers[key as usize];
                 match other.of == txn && other.what != writer {
-                    true => concluded.add(writer, other.what),
+                    true => inferred.add(writer, other.what),
                     false => Some(()),
                 }
             };
@@ -96,7 +96,7 @@ impl Reads<'_> {
 
 /// Infers that each version that was read follows the session's earlier writes of that key. Returns `None` on a
 /// contradiction.
-pub(super) fn compare_with_session(registers: &Registers, concluded: &mut Concluded) -> Option<()> {
+pub(super) fn compare_with_session(registers: &Registers, inferred: &mut Inferred) -> Option<()> {
     // For each key, the session and the transaction that wrote it last.
     let mut last = vec![NOTHING; registers.keys];
     let by_session = registers.by_session();
@@ -105,7 +105,7 @@ pub(super) fn compare_with_session(registers: &Registers, concluded: &mut Conclu
             for seen in registers.seen.of(txn as usize) {
                 let last = last[seen.key as usize];
                 if last.of == session && last.what != seen.writer {
-                    concluded.add(last.what, seen.writer)?;
+                    inferred.add(last.what, seen.writer)?;
                 }
             }
             if registers.is_ok(txn) {

@@ -42,7 +42,7 @@ struct Own {
     value: i64,
 }
 
-const NOBODYS: Own = Own { txn: NONE, value: 0 };
+const UNOWNED: Own = Own { txn: NONE, value: 0 };
 
 impl Registers {
     /// Returns `None` if there are lists, or if a read is anomalous in itself or does not identify its writer.
@@ -70,7 +70,7 @@ impl Registers {
     fn write(&mut self, txns: &Transactions) -> Option<Table> {
         let writes = txns.all_micro_ops().iter().filter(|op| op.deed == Deed::Write);
         let mut written = Table::of(self.keys, writes.map(|op| (op.key, op.value)));
-        let mut own = vec![NOBODYS; self.keys];
+        let mut own = vec![UNOWNED; self.keys];
         for txn in 0..self.len() as u32 {
             let by = match self.outcomes[txn as usize] {
                 Outcome::Fail => HIDDEN,
@@ -96,7 +96,7 @@ impl Registers {
 
     fn read(&mut self, txns: &Transactions, written: &Table) -> Option<()> {
         let initial = txns.initial().unwrap_or(NIL);
-        let mut own = vec![NOBODYS; self.keys];
+        let mut own = vec![UNOWNED; self.keys];
         for txn in 0..self.len() as u32 {
             // The reads of the others are unknown.
             let micro_ops = match self.is_ok(txn) {

@@ -40,8 +40,8 @@ fn compare(seed: u64, objects: Objects, txns: &[Txn]) {
         assert_eq!(wrong, None, "{anomaly:?} of {objects:?} {seed}\n{shown}");
     }
     for level in report.weakest_broken() {
-        let is_told = report.anomalies.iter().any(|anomaly| anomaly.breaks(level));
-        assert!(is_told, "{level} of {objects:?} {seed}\n{shown}");
+        let is_reported = report.anomalies.iter().any(|anomaly| anomaly.breaks(level));
+        assert!(is_reported, "{level} of {objects:?} {seed}\n{shown}");
     }
     let one = all[seed as usize % all.len()];
     let alone = check_level(&calls, one, &Options::default()).expect("they are transactions");

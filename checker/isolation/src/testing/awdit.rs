@@ -107,7 +107,7 @@ fn verdicts_are_those_of_awdit() {
 /// AWDIT takes what was there at first for the writes of one more transaction, which may come after others, and calls this causal. Here
 /// nothing comes before it.
 #[test]
-fn nobody_goes_back_to_what_was_there_at_first() {
+fn rereading_the_initial_value_is_a_violation() {
     let mut calls = calls(&["w0=1", "r0=1 | r0=0"]);
     calls.initial = Some(Datum::Int(0));
     let report = check_levels(&calls, &Options::default()).expect("they are transactions");

@@ -7,12 +7,12 @@ use super::execution::{
 use super::relation::Relation;
 use crate::level::{Isolation, Level, Order};
 
-/// The levels of `wanted` that hold.
-pub(super) fn held(txns: &[Txn], wanted: &[Level]) -> Vec<Level> {
+/// The levels of `requested` that hold.
+pub(super) fn held(txns: &[Txn], requested: &[Level]) -> Vec<Level> {
     let uncommitted = |level: &&Level| {
         level.isolation == Isolation::ReadUncommitted && !wrote_before(txns, level.order).has_cycle()
     };
-    let mut held: Vec<Level> = wanted.iter().filter(uncommitted).copied().collect();
+    let mut held: Vec<Level> = requested.iter().filter(uncommitted).copied().collect();
     let is_consistent = is_consistent(txns);
     for done in done(txns) {
         let orders = |key: usize| {
@@ -26,7 +26,7 @@ pub(super) fn held(txns: &[Txn], wanted: &[Level]) -> Vec<Level> {
                     continue;
                 };
                 let dependencies = Dependencies::of(txns, &execution, is_consistent);
-                for level in wanted {
+                for level in requested {
                     if level.isolation != Isolation::ReadUncommitted
                         && !held.contains(level)
                         && dependencies.keep(txns, &execution, *level)
@@ -108,10 +108,10 @@ impl Dependencies {
             Isolation::ReadAtomic => self.is_consistent && keeps(execution, self.sees | order),
             Isolation::Causal => {
                 let visible = (self.sees | order).closure();
-                self.is_consistent && !visible.is_reflexive_somewhere() && keeps(execution, visible)
+                self.is_consistent && !visible.has_self_loop() && keeps(execution, visible)
             }
             Isolation::ParallelSnapshotIsolation => {
-                self.is_consistent && !flow.closure().then(&self.rw).is_reflexive_somewhere()
+                self.is_consistent && !flow.closure().then(&self.rw).has_self_loop()
             }
             Isolation::SnapshotIsolation => self.is_consistent && !(flow | flow.then(&self.rw)).has_cycle(),
             Isolation::RepeatableRead | Isolation::Serializable => {

@@ -54,14 +54,14 @@ fn check(lines: &str) -> Report {
 /// What a history breaks, and the anomalies that it has, in a line each.
 pub(crate) fn found(lines: &str) -> [String; 2] {
     let report = check(lines);
-    let broken: Vec<&str> = report.weakest_broken().iter().map(|level| level.name()).collect();
+    let violated: Vec<&str> = report.weakest_broken().iter().map(|level| level.name()).collect();
     let anomalies: Vec<String> = report.anomalies.iter().map(ToString::to_string).collect();
-    [broken.join(" "), anomalies.join(" ")]
+    [violated.join(" "), anomalies.join(" ")]
 }
 
 #[track_caller]
-pub(crate) fn expect(lines: &str, broken: &str, anomalies: &str) {
-    assert_eq!(found(lines), [broken, anomalies], "{lines}");
+pub(crate) fn expect(lines: &str, violated: &str, anomalies: &str) {
+    assert_eq!(found(lines), [violated, anomalies], "{lines}");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_list_has_all_appends_of_a_transaction_in_their_order() {
 }
 
 #[test]
-fn versions_that_the_system_tells_put_writes_in_order() {
+fn reported_versions_order_the_writes() {
     expect("[[:w :x 1] [:w :y 1]]\n[[:w :x 2] [:w :y 2]]", "", "");
     expect(
         "[[:w :x 1 7] [:w :y 1 9]]\n[[:w :x 2 8] [:w :y 2 8]]",
@@ -103,7 +103,7 @@ fn versions_that_the_system_tells_put_writes_in_order() {
 }
 
 #[test]
-fn a_set_is_empty_at_first_whatever_registers_hold() {
+fn a_set_is_initially_empty_regardless_of_registers() {
     let mut calls = calls("[[:r :x 0] [:r :s #{}] [:r :unused #{}] [:add :s 0]]\n[[:r :s #{0}]]");
     calls.initial = Some(Datum::Int(0));
     let report = check_levels(&calls, &Options::default()).unwrap();
@@ -111,7 +111,7 @@ fn a_set_is_empty_at_first_whatever_registers_hold() {
 }
 
 #[test]
-fn reads_in_different_orders_are_accused_of_no_more_than_they_did() {
+fn reads_in_different_orders_report_no_spurious_anomalies() {
     let reads = |second: &str| {
         format!("[[:append :x 1] [:append :x 2]]\n[[:append :x 3]]\n[[:r :x [3 1 2]]]\n[[:r :x {second}]]")
     };
@@ -124,7 +124,7 @@ fn reads_in_different_orders_are_accused_of_no_more_than_they_did() {
 }
 
 #[test]
-fn no_element_is_there_more_often_than_it_was_put_in() {
+fn no_element_occurs_more_often_than_it_was_inserted() {
     for lines in [
         "[[:append :x 1] [:r :x [1 1]]]",
         "[[:append :x 1]]\n[[:append :x 1]]\n[[:r :x [1 1 1]]]",
@@ -179,7 +179,7 @@ fn writes_that_interleave_are_g0() {
 }
 
 #[test]
-fn reads_of_what_was_not_committed_are_g1() {
+fn uncommitted_reads_are_g1() {
     expect("fail [[:append :x 1]]\n [[:r :x [1]]]", "read-committed", "G1a");
     expect("fail [[:w :x 1]]\n [[:r :x 1]]", "read-committed", "G1a");
     // It saw the one append of the other, and not the other.
@@ -201,7 +201,7 @@ fn reads_of_what_was_not_committed_are_g1() {
 }
 
 #[test]
-fn updates_on_top_of_what_failed_are_dirty() {
+fn updates_of_aborted_writes_are_dirty() {
     let direct = "fail [[:append :x 1]]\n [[:append :x 2]]\n [[:r :x [1 2]]]";
     expect(direct, "read-committed", "G1a dirty-update");
     let indirect = "fail [[:append :x 1]]\n info [[:append :x 2]]\n [[:append :x 3]]\n [[:r :x [1 2 3]]]";
@@ -209,7 +209,7 @@ fn updates_on_top_of_what_failed_are_dirty() {
 }
 
 #[test]
-fn lists_that_are_none_are_told() {
+fn malformed_lists_are_reported() {
     let disagree = "[[:append :x 1] [:r :y [1]]]
         [[:append :x 2]]
         [[:append :x 3] [:append :y 1]]
@@ -259,7 +259,7 @@ fn transactions_that_contradict_themselves_are_internal() {
 }
 
 #[test]
-fn a_single_anti_dependency_breaks_snapshots_that_are_ordered_by_what_they_saw() {
+fn a_single_anti_dependency_violates_snapshot_levels() {
     let blind = "[[:append :x 1] [:append :y 1]]\n [[:append :x 2] [:r :y nil]]\n [[:r :x [1 2]]]";
     expect(blind, "repeatable-read parallel-snapshot-isolation", "G-single");
     // Elle says the same of this, but a reader that saw a part of another transaction breaks weaker levels as well.
@@ -328,7 +328,7 @@ fn updates_of_one_version_lose_one() {
 }
 
 #[test]
-fn what_had_returned_counts_for_strong_levels_alone() {
+fn real_time_order_applies_only_to_strong_levels() {
     let stale = "p0 0-1 [[:append :x 1]]
         p1 2-3 [[:append :x 2]]
         p2 4-5 [[:r :x [1]]]
@@ -349,9 +349,9 @@ fn what_had_returned_counts_for_strong_levels_alone() {
         p1 1-2 [[:append :x 1]]
         p1 3-4 [[:r :z nil]]
         p2 5-6 [[:append :z 1]]";
-    let broken = "strong-session-repeatable-read strong-session-snapshot-isolation strong-causal";
+    let violated = "strong-session-repeatable-read strong-session-snapshot-isolation strong-causal";
     let anomalies = "G-nonadjacent-process causality-violation-realtime G-single-realtime";
-    expect(fork, broken, anomalies);
+    expect(fork, violated, anomalies);
     let flow = "p1 0-1 [[:r :x [1]] [:append :y 1]]
         p2 2-3 [[:r :y [1]]]
         p2 4-5 [[:append :x 1]]";
@@ -359,7 +359,7 @@ fn what_had_returned_counts_for_strong_levels_alone() {
 }
 
 #[test]
-fn sets_tell_of_each_element() {
+fn set_anomalies_name_the_element() {
     let skew = "[[:r :x #{}] [:add :y 1]]\n [[:r :y #{}] [:add :x 1]]";
     expect(skew, "repeatable-read", "G2-item");
     let half = "[[:add :x 1] [:add :y 2]]\n [[:add :x 3]]\n [[:r :x #{1 3}] [:r :y nil]]";
@@ -382,7 +382,7 @@ fn sets_tell_of_each_element() {
 }
 
 #[test]
-fn cycles_tell_each_step() {
+fn cycles_explain_each_step() {
     let report =
         check("[[:append :x 1]]\n [[:r :x [1]] [:r :y nil]]\n [[:append :y 1]]\n [[:r :y [1]] [:r :x nil]]");
     let [fork] = &report.anomalies[..] else {
@@ -402,7 +402,7 @@ fn cycles_tell_each_step() {
 }
 
 #[test]
-fn of_several_reads_of_a_key_each_step_tells_the_one_that_it_means() {
+fn each_step_names_the_relevant_read_of_a_key() {
     for reads in ["[:r :x [1]] [:r :x [1 2]]", "[:r :x [1 2]] [:r :x [1]]"] {
         let report = check(&format!(
             "[[:append :x 1]]\n [[:append :x 2]]\n [{reads} [:append :x 3]]"
@@ -448,7 +448,7 @@ fn a_read_with_a_wrong_version_may_hide_writes_that_interleave() {
 }
 
 #[test]
-fn what_is_no_transaction_is_refused() {
+fn non_transactions_are_rejected() {
     for (line, why) in [
         ("[[:double :x 1]]", "a transaction cannot contain :double"),
         (

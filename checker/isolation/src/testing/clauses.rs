@@ -7,24 +7,24 @@ use super::execution::{
     KEYS, appended, done, is_consistent, is_list, is_writer, left, ordered, updates, wrote_before,
 };
 use super::relation::Relation;
-use super::{Did, Txn};
+use super::{TestOp, Txn};
 use crate::level::{Isolation, Level, Order};
 
-/// The levels of `wanted` that hold.
-pub(super) fn held(txns: &[Txn], wanted: &[Level]) -> Vec<Level> {
+/// The levels of `requested` that hold.
+pub(super) fn held(txns: &[Txn], requested: &[Level]) -> Vec<Level> {
     let all: Vec<usize> = (0..txns.len()).collect();
     let is_uncommitted = |level: &&Level| {
         level.isolation == Isolation::ReadUncommitted
             && Clauses::of(&all, &wrote_before(txns, level.order)).is_satisfiable()
     };
-    let mut held: Vec<Level> = wanted.iter().filter(is_uncommitted).copied().collect();
+    let mut held: Vec<Level> = requested.iter().filter(is_uncommitted).copied().collect();
     let is_consistent = is_consistent(txns);
     let orders = Order::ALL.map(|order| ordered(txns, order));
     for done in done(txns) {
         let Some(reads) = Reads::of(txns, &done) else {
             continue;
         };
-        for level in wanted {
+        for level in requested {
             let is_atomic = level.isolation >= Isolation::ReadAtomic;
             if level.isolation != Isolation::ReadUncommitted
                 && !held.contains(level)
@@ -155,19 +155,19 @@ impl Reads {
             .copied()
             .filter(|txn| txns[*txn].outcome == Outcome::Ok)
         {
-            for (op, did) in txns[txn].did.iter().enumerate() {
-                let (key, before) = (did.key(), &txns[txn].did[..op]);
-                let shown = match did {
-                    Did::Append(..) | Did::Write(..) => continue,
-                    Did::Read(_, value) if left(before, key).is_some() && left(before, key) == *value => {
+            for (op, micro_op) in txns[txn].ops.iter().enumerate() {
+                let (key, before) = (micro_op.key(), &txns[txn].ops[..op]);
+                let shown = match micro_op {
+                    TestOp::Append(..) | TestOp::Write(..) => continue,
+                    TestOp::Read(_, value) if left(before, key).is_some() && left(before, key) == *value => {
                         continue;
                     }
-                    Did::Read(_, None) => Vec::new(),
-                    Did::Read(_, value) => {
-                        let wrote = |other: &&usize| left(&txns[**other].did, key) == *value;
+                    TestOp::Read(_, None) => Vec::new(),
+                    TestOp::Read(_, value) => {
+                        let wrote = |other: &&usize| left(&txns[**other].ops, key) == *value;
                         vec![*all.writers[key].iter().find(wrote)?]
                     }
-                    Did::List(_, list) => {
+                    TestOp::List(_, list) => {
                         let own = appended(before, key);
                         let others = list.strip_suffix(&own[..]).unwrap_or(list);
                         all.appenders(txns, key, others)?
@@ -186,9 +186,9 @@ impl Reads {
     fn appenders(&self, txns: &[Txn], key: usize, mut elements: &[i64]) -> Option<Vec<usize>> {
         let mut appenders = Vec::new();
         while let Some(first) = elements.first() {
-            let starts = |txn: &&usize| appended(&txns[**txn].did, key).first() == Some(first);
+            let starts = |txn: &&usize| appended(&txns[**txn].ops, key).first() == Some(first);
             let by = *self.writers[key].iter().find(starts)?;
-            elements = elements.strip_prefix(&appended(&txns[by].did, key)[..])?;
+            elements = elements.strip_prefix(&appended(&txns[by].ops, key)[..])?;
             appenders.push(by);
         }
         Some(appenders)
@@ -256,14 +256,14 @@ impl Reads {
 
     /// Whether one is visible to the other where it committed before: always, if so, or because they wrote one key.
     fn step(&self, sees: &Relation, a: usize, b: usize) -> Option<Vec<Before>> {
-        let are_rivals = || {
+        let have_write_conflict = || {
             self.writers
                 .iter()
                 .any(|writers| writers.contains(&a) && writers.contains(&b))
         };
         match sees.has(a, b) {
             true => Some(Vec::new()),
-            false => are_rivals().then(|| vec![(a, b)]),
+            false => have_write_conflict().then(|| vec![(a, b)]),
         }
     }
 

@@ -44,7 +44,7 @@ const NO_ORDER: &str =
 const ON_TOP: &str =
     "Elle looks at one transaction alone here, and another appended on top of what it had not committed";
 const BACK: &str = "Elle looks at one transaction alone here, which went back to before what it had seen";
-const TOLD: &str =
+const EXPECTED: &str =
     "Elle is told that each key by itself keeps the order of sessions or real time; here levels say so";
 const STALE: &str = "a read that misses what it must see needs no snapshot";
 
@@ -288,7 +288,7 @@ const REGISTERS: [Case; 26] = [
         "G0 by the last reads",
         "p0 0-1 x=1 y=2 | p1 2-3 x=2 y=1 | p0 4-5 x?2 | p1 6-7 y?2",
         "read-uncommitted",
-        Some(("strong-session-read-atomic", TOLD)),
+        Some(("strong-session-read-atomic", EXPECTED)),
     ),
     Case("versions in no order", "x? y=2 | x=3 y=4", "", None),
     Case(
@@ -319,14 +319,14 @@ const REGISTERS: [Case; 26] = [
         "versions in a circle",
         "p0 0-1 x=1 | p0 2-3 x=2 | p0 4-5 x?1",
         "read-uncommitted",
-        Some(("strong-session-read-atomic", TOLD)),
+        Some(("strong-session-read-atomic", EXPECTED)),
     ),
     Case("lost update", "x=0 | x?0 x=1 | x?0 x=2", "cursor-stability", None),
     Case(
         "back to nil",
         "p1 0-9 x=1 | p0 1-2 x?1 | p0 3-4 x? | p0 5-6 x?4 x=3 | p0 7-8 x=4",
         "read-uncommitted",
-        Some(("strong-session-read-committed", TOLD)),
+        Some(("strong-session-read-committed", EXPECTED)),
     ),
     Case(
         "nil beside a write",
@@ -361,11 +361,11 @@ const REGISTERS: [Case; 26] = [
 fn verdicts_are_those_of_elle() {
     let mut others = Vec::new();
     for Case(name, txns, elle, ours) in LISTS.iter().chain(&REGISTERS) {
-        let [broken, anomalies] = found(&lines(txns));
+        let [violated, anomalies] = found(&lines(txns));
         let expected = ours.map_or(*elle, |(ours, _)| ours);
-        if broken != expected {
+        if violated != expected {
             others.push(format!(
-                "{name}: {txns}: {broken}, not {expected}, by {anomalies}"
+                "{name}: {txns}: {violated}, not {expected}, by {anomalies}"
             ));
         }
     }
@@ -394,10 +394,10 @@ fn one_cycle_is_found_among_many() {
         lines += &format!("[[:r {at} [{}]] [:r [:anti {at}] nil]]\n", list(LINKS));
         lines += &format!("[[:append [:anti {at}] 0] [:r :ring nil]]\n");
     }
-    let [broken, anomalies] = found(&lines);
+    let [violated, anomalies] = found(&lines);
     // The last transactions began after the first had ended.
     let expected = "repeatable-read parallel-snapshot-isolation strong-read-atomic";
-    assert_eq!(broken, expected, "{anomalies}");
+    assert_eq!(violated, expected, "{anomalies}");
     assert!(
         anomalies.contains("G-single") && anomalies.contains("G2-item"),
         "{anomalies}"

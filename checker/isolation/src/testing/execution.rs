@@ -4,7 +4,7 @@
 use splitbrain_checker::history::Outcome;
 
 use super::relation::Relation;
-use super::{Did, Txn};
+use super::{TestOp, Txn};
 use crate::level::Order;
 
 /// Histories have two keys.
@@ -44,33 +44,33 @@ impl Execution {
     }
 }
 
-pub(super) fn writes(did: &Did, key: usize) -> bool {
-    matches!(did, Did::Append(of, _) | Did::Write(of, _) if *of == key)
+pub(super) fn writes(micro_op: &TestOp, key: usize) -> bool {
+    matches!(micro_op, TestOp::Append(of, _) | TestOp::Write(of, _) if *of == key)
 }
 
 pub(super) fn is_writer(txn: &Txn, key: usize) -> bool {
-    txn.did.iter().any(|did| writes(did, key))
+    txn.ops.iter().any(|micro_op| writes(micro_op, key))
 }
 
 pub(super) fn is_list(txns: &[Txn], key: usize) -> bool {
-    let mut all = txns.iter().flat_map(|txn| &txn.did);
-    all.any(|did| matches!(did, Did::List(of, _) | Did::Append(of, _) if *of == key))
+    let mut all = txns.iter().flat_map(|txn| &txn.ops);
+    all.any(|micro_op| matches!(micro_op, TestOp::List(of, _) | TestOp::Append(of, _) if *of == key))
 }
 
 /// What a transaction left in a register.
-pub(super) fn left(did: &[Did], key: usize) -> Option<i64> {
-    did.iter().rev().find_map(|did| match did {
-        Did::Write(of, value) if *of == key => Some(*value),
+pub(super) fn left(micro_op: &[TestOp], key: usize) -> Option<i64> {
+    micro_op.iter().rev().find_map(|micro_op| match micro_op {
+        TestOp::Write(of, value) if *of == key => Some(*value),
         _ => None,
     })
 }
 
-pub(super) fn appended(did: &[Did], key: usize) -> Vec<i64> {
-    let element = |did: &Did| match did {
-        Did::Append(of, element) if *of == key => Some(*element),
+pub(super) fn appended(micro_op: &[TestOp], key: usize) -> Vec<i64> {
+    let element = |micro_op: &TestOp| match micro_op {
+        TestOp::Append(of, element) if *of == key => Some(*element),
         _ => None,
     };
-    did.iter().filter_map(element).collect()
+    micro_op.iter().filter_map(element).collect()
 }
 
 /// The sets of transactions that may be those that took effect.
@@ -103,12 +103,12 @@ pub(super) fn permutations(of: &[usize]) -> Vec<Vec<usize>> {
 
 /// Whether the read at `op`, which shows something of others, is one that its transaction's write of that key rests on.
 pub(super) fn updates(txn: &Txn, op: usize) -> bool {
-    let (key, before) = (txn.did[op].key(), &txn.did[..op]);
-    let has_own = match &txn.did[op] {
-        Did::List(_, list) => list.ends_with(&appended(before, key)),
+    let (key, before) = (txn.ops[op].key(), &txn.ops[..op]);
+    let has_own = match &txn.ops[op] {
+        TestOp::List(_, list) => list.ends_with(&appended(before, key)),
         _ => left(before, key).is_none(),
     };
-    has_own && txn.did.iter().any(|did| writes(did, key))
+    has_own && txn.ops.iter().any(|micro_op| writes(micro_op, key))
 }
 
 /// What each read saw, if this order of writers explains all of them.
@@ -116,22 +116,24 @@ pub(super) fn explain(txns: &[Txn], writers: [Vec<usize>; KEYS]) -> Option<Execu
     let mut reads = vec![Vec::new(); txns.len()];
     let returned = |(_, txn): &(usize, &Txn)| txn.outcome == Outcome::Ok;
     for (at, txn) in txns.iter().enumerate().filter(returned) {
-        for (op, did) in txn.did.iter().enumerate() {
-            let (key, before) = (did.key(), &txn.did[..op]);
-            let count = match did {
-                Did::List(_, list) => {
+        for (op, micro_op) in txn.ops.iter().enumerate() {
+            let (key, before) = (micro_op.key(), &txn.ops[..op]);
+            let count = match micro_op {
+                TestOp::List(_, list) => {
                     let own = appended(before, key);
                     let others = list.strip_suffix(&own[..]).unwrap_or(list);
                     count_of(txns, &writers[key], key, others)?
                 }
-                Did::Read(_, value) if left(before, key).is_some() && left(before, key) == *value => continue,
-                Did::Read(_, None) => 0,
-                Did::Read(_, value) => {
+                TestOp::Read(_, value) if left(before, key).is_some() && left(before, key) == *value => {
+                    continue;
+                }
+                TestOp::Read(_, None) => 0,
+                TestOp::Read(_, value) => {
                     1 + writers[key]
                         .iter()
-                        .position(|txn| left(&txns[*txn].did, key) == *value)?
+                        .position(|txn| left(&txns[*txn].ops, key) == *value)?
                 }
-                Did::Append(..) | Did::Write(..) => continue,
+                TestOp::Append(..) | TestOp::Write(..) => continue,
             };
             if writers[key][..count].contains(&at) {
                 return None;
@@ -150,7 +152,7 @@ fn count_of(txns: &[Txn], writers: &[usize], key: usize, elements: &[i64]) -> Op
         if left.is_empty() {
             return Some(count);
         }
-        left = left.strip_prefix(&appended(&txns[*writer].did, key)[..])?;
+        left = left.strip_prefix(&appended(&txns[*writer].ops, key)[..])?;
     }
     left.is_empty().then_some(writers.len())
 }
@@ -178,17 +180,17 @@ pub(super) fn is_consistent(txns: &[Txn]) -> bool {
     txns.iter().filter(|txn| txn.outcome == Outcome::Ok).all(|txn| {
         let mut lists: [Option<Vec<i64>>; KEYS] = [None, None];
         let mut registers: [Option<Option<i64>>; KEYS] = [None, None];
-        txn.did.iter().enumerate().all(|(op, did)| match did {
-            Did::Append(..) => true,
-            Did::Write(key, value) => {
+        txn.ops.iter().enumerate().all(|(op, micro_op)| match micro_op {
+            TestOp::Append(..) => true,
+            TestOp::Write(key, value) => {
                 registers[*key] = Some(Some(*value));
                 true
             }
-            Did::List(key, list) => {
-                let others = list.strip_suffix(&appended(&txn.did[..op], *key)[..]);
+            TestOp::List(key, list) => {
+                let others = list.strip_suffix(&appended(&txn.ops[..op], *key)[..]);
                 others.is_some_and(|others| lists[*key].get_or_insert_with(|| others.to_vec()) == others)
             }
-            Did::Read(key, value) => registers[*key].get_or_insert(*value) == value,
+            TestOp::Read(key, value) => registers[*key].get_or_insert(*value) == value,
         })
     })
 }
@@ -200,13 +202,16 @@ pub(super) fn wrote_before(txns: &[Txn], order: Order) -> Relation {
     for key in 0..KEYS {
         let returned = txns.iter().filter(|txn| txn.outcome == Outcome::Ok);
         let reads = returned.flat_map(|txn| {
-            txn.did.iter().enumerate().filter_map(move |(op, did)| match did {
-                Did::List(of, list) if *of == key => {
-                    let own = appended(&txn.did[..op], key);
-                    Some(list.strip_suffix(&own[..]).unwrap_or(list).to_vec())
-                }
-                _ => None,
-            })
+            txn.ops
+                .iter()
+                .enumerate()
+                .filter_map(move |(op, micro_op)| match micro_op {
+                    TestOp::List(of, list) if *of == key => {
+                        let own = appended(&txn.ops[..op], key);
+                        Some(list.strip_suffix(&own[..]).unwrap_or(list).to_vec())
+                    }
+                    _ => None,
+                })
         });
         let reads: Vec<Vec<i64>> = reads.collect();
         let Some(longest) = reads.iter().max_by_key(|list| list.len()) else {
@@ -225,7 +230,7 @@ pub(super) fn wrote_before(txns: &[Txn], order: Order) -> Relation {
         };
         for (a, first) in txns.iter().enumerate() {
             for (b, second) in txns.iter().enumerate() {
-                let (ones, mut others) = (appended(&first.did, key), appended(&second.did, key));
+                let (ones, mut others) = (appended(&first.ops, key), appended(&second.ops, key));
                 // An element that got lost has no place. The last one of a transaction may be yet to come.
                 let last = others.last().copied();
                 others.retain(|other| place(other) < shared || Some(*other) == last);

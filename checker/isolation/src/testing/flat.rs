@@ -4,17 +4,17 @@ use splitbrain_checker::codec::{Content, Format, read_bytes, read_transactions};
 use splitbrain_checker::history::Outcome;
 
 use super::generate::{Objects, garble, history};
-use super::{Did, Txn, cases};
+use super::{TestOp, Txn, cases};
 use crate::{Level, Options, Standing, check_level, check_transactions};
 
 /// The events of a history, as Jepsen writes them.
 fn text(txns: &[Txn]) -> String {
-    let value = |txn: &Txn, is_answer: bool| {
-        let step = |did: &Did| match did {
-            Did::List(key, _) | Did::Read(key, _) if !is_answer => format!("[:r {key} nil]"),
-            did => did.datum().to_string(),
+    let value = |txn: &Txn, is_result: bool| {
+        let step = |micro_op: &TestOp| match micro_op {
+            TestOp::List(key, _) | TestOp::Read(key, _) if !is_result => format!("[:r {key} nil]"),
+            micro_op => micro_op.datum().to_string(),
         };
-        txn.did.iter().map(step).collect::<Vec<_>>().join(" ")
+        txn.ops.iter().map(step).collect::<Vec<_>>().join(" ")
     };
     let event = |txn: &Txn, kind: &str, time: u64| {
         let value = value(txn, kind == "ok");
@@ -36,8 +36,8 @@ fn text(txns: &[Txn]) -> String {
 }
 
 #[test]
-fn flat_histories_are_judged_as_calls_are() {
-    let (mut flat, mut broken) = (0, 0);
+fn flat_histories_get_the_same_verdicts_as_calls() {
+    let (mut flat, mut violated) = (0, 0);
     let all: Vec<Level> = Level::all().collect();
     for seed in 0..cases(600) {
         for objects in [Objects::Lists, Objects::Registers, Objects::Both] {
@@ -60,19 +60,19 @@ fn flat_histories_are_judged_as_calls_are() {
             };
             assert_eq!(found.levels, expected.levels, "{level}\n{text}");
             assert_eq!(found.groups, expected.groups, "{text}");
-            let is_told = found.anomalies.iter().any(|anomaly| anomaly.breaks(level));
+            let is_reported = found.anomalies.iter().any(|anomaly| anomaly.breaks(level));
             assert_eq!(
                 found.standing(level) == Some(Standing::Broken),
-                is_told,
+                is_reported,
                 "{level}\n{text}"
             );
             flat += 1;
-            broken += u64::from(!found.anomalies.is_empty());
+            violated += u64::from(!found.anomalies.is_empty());
         }
     }
     // Else the test would say little.
     assert!(
-        flat > cases(600) && broken > cases(600) / 10,
-        "{flat} flat, {broken} broken"
+        flat > cases(600) && violated > cases(600) / 10,
+        "{flat} flat, {violated} broken"
     );
 }

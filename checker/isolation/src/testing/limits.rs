@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use splitbrain_checker::history::Outcome;
 
-use super::{Did, Txn, calls};
-use crate::clocks::{Which, conclude};
+use super::{TestOp, Txn, calls};
+use crate::clocks::{Which, infer};
 use crate::edges::{Reads, graph};
 use crate::facts::Facts;
 use crate::graph::{Kind, Kinds};
@@ -23,9 +23,9 @@ fn serial(count: i64) -> Vec<Txn> {
         start: 10 * at as u64,
         end: 10 * at as u64 + 5,
         outcome: Outcome::Ok,
-        did: vec![
-            Did::Read(((at + 1) % KEYS) as usize, last((at + 1) % KEYS, at)),
-            Did::Write((at % KEYS) as usize, at),
+        ops: vec![
+            TestOp::Read(((at + 1) % KEYS) as usize, last((at + 1) % KEYS, at)),
+            TestOp::Write((at % KEYS) as usize, at),
         ],
     };
     (0..count).map(txn).collect()
@@ -39,9 +39,9 @@ fn many_sessions_cost_no_more_than_few() {
     let facts = Facts::of(&txns, &observe(&txns));
     let kinds = Kinds::of(&[Kind::WriteRead, Kind::Session, Kind::RealTime]);
     let graph = graph(&facts, &[], kinds, Reads::Last);
-    let concluded = conclude(&facts, &graph, kinds, Which::All, true, &limits).unwrap();
+    let inferred = infer(&facts, &graph, kinds, Which::All, true, &limits).unwrap();
     // All transactions are on one chain, so that once through the graph is enough.
-    assert_eq!(concluded.work, graph.len() + graph.edges());
+    assert_eq!(inferred.work, graph.len() + graph.edges());
     let report = check_level(&calls, Level::STRICT, &Options::default()).unwrap();
     assert_eq!(report.standing(Level::STRICT), Some(Standing::Held));
     assert_eq!(report.limit, None);
@@ -60,7 +60,7 @@ fn a_serial_order_is_found_among_overlapping_transactions() {
     let (calls, limits) = (calls(&txns), Limits::new(&Options::default()));
     let txns = Txns::of(&calls, &limits).unwrap().unwrap();
     let facts = Facts::of(&txns, &observe(&txns));
-    let whole = facts.ranked(&crate::serial_order::ranks(&facts).expect("they are strictly serializable"));
+    let ranked = facts.ranked(&crate::serial_order::ranks(&facts).expect("they are strictly serializable"));
     let kinds = Kinds::of(&[
         Kind::WriteWrite,
         Kind::WriteRead,
@@ -68,7 +68,7 @@ fn a_serial_order_is_found_among_overlapping_transactions() {
         Kind::Update,
         Kind::RealTime,
     ]);
-    assert!(graph(&whole, &[], kinds, Reads::Last).order(kinds).is_some());
+    assert!(graph(&ranked, &[], kinds, Reads::Last).order(kinds).is_some());
 }
 
 /// Of ten thousand sessions nothing follows for the order of most writes, and yet one is found.
@@ -80,7 +80,7 @@ fn many_sessions_are_serializable_though_one_read_is_stale() {
         start: 100_000,
         end: 100_001,
         outcome: Outcome::Ok,
-        did: vec![Did::Read(0, Some(0))],
+        ops: vec![TestOp::Read(0, Some(0))],
     });
     let level: Level = "serializable".parse().unwrap();
     let report = check_level(&calls(&txns), level, &Options::default()).unwrap();
@@ -108,12 +108,12 @@ fn the_limit_that_was_reached_is_named() {
 
 /// Then nobody knows what they read.
 #[test]
-fn reads_of_transactions_without_a_completion_say_nothing() {
+fn reads_of_incomplete_transactions_are_ignored() {
     let mut calls = calls(&serial(10));
-    let read = |answer: &str| splitbrain_checker::codec::edn_value(answer);
+    let read = |result: &str| splitbrain_checker::codec::edn_value(result);
     calls.calls[9].argument = read("[[:r 0 nil]]").unwrap();
-    for (answer, expected) in [(None, Standing::Held), (read("[[:r 0 nil]]"), Standing::Broken)] {
-        calls.calls[9].answer = answer;
+    for (result, expected) in [(None, Standing::Held), (read("[[:r 0 nil]]"), Standing::Broken)] {
+        calls.calls[9].answer = result;
         let report = check_level(&calls, Level::STRICT, &Options::default()).unwrap();
         assert_eq!(report.standing(Level::STRICT), Some(expected));
     }

@@ -30,7 +30,7 @@ pub(crate) fn cases(usual: u64) -> u64 {
 
 /// A micro-op, on the key of this number.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Did {
+enum TestOp {
     Append(usize, i64),
     List(usize, Vec<i64>),
     Write(usize, i64),
@@ -43,10 +43,10 @@ pub(crate) struct Txn {
     start: u64,
     end: u64,
     outcome: Outcome,
-    did: Vec<Did>,
+    ops: Vec<TestOp>,
 }
 
-impl Did {
+impl TestOp {
     fn key(&self) -> usize {
         match self {
             Self::Append(key, _) | Self::List(key, _) | Self::Write(key, _) | Self::Read(key, _) => *key,
@@ -71,7 +71,7 @@ impl Did {
 /// The history of these transactions, which are in the order of their starts.
 pub(crate) fn calls(txns: &[Txn]) -> Calls {
     let call = |txn: &Txn| {
-        let value = Datum::Vector(txn.did.iter().map(Did::datum).collect());
+        let value = Datum::Vector(txn.ops.iter().map(TestOp::datum).collect());
         Call {
             process: Datum::Int(txn.process),
             f: "txn".into(),
@@ -97,13 +97,17 @@ struct Shown<'a>(&'a [Txn]);
 impl fmt::Display for Shown<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, txn) in self.0.iter().enumerate() {
-            let did: Vec<String> = txn.did.iter().map(|did| did.datum().to_string()).collect();
+            let ops: Vec<String> = txn
+                .ops
+                .iter()
+                .map(|micro_op| micro_op.datum().to_string())
+                .collect();
             let (start, end, process) = (txn.start, txn.end, txn.process);
             writeln!(
                 f,
                 "{at}: {start}-{end} p{process} {:?} {}",
                 txn.outcome,
-                did.join(" ")
+                ops.join(" ")
             )?;
         }
         Ok(())

@@ -26,7 +26,7 @@ fn names(edges: &[&str]) -> Vec<String> {
 #[test]
 fn every_printed_cycle_is_of_the_named_kind() {
     let strong: Vec<Level> = Level::all().filter(|level| !level.isolation.is_quick()).collect();
-    let (mut drawn, mut undrawn) = (0, 0);
+    let (mut printed, mut unprinted) = (0, 0);
     for seed in 0..cases(6000) {
         let objects = [Objects::Lists, Objects::Registers, Objects::Both][seed as usize % 3];
         let txns = history(seed, objects, 8);
@@ -51,15 +51,15 @@ fn every_printed_cycle_is_of_the_named_kind() {
                 Shown(&txns)
             );
             *(if edges.is_empty() {
-                &mut undrawn
+                &mut unprinted
             } else {
-                &mut drawn
+                &mut printed
             }) += 1;
         }
     }
     assert!(
-        drawn > 1000 && undrawn * 12 < drawn,
-        "{drawn} cycles were drawn, and {undrawn} were not"
+        printed > 1000 && unprinted * 12 < printed,
+        "{printed} cycles were drawn, and {unprinted} were not"
     );
 }
 

@@ -86,16 +86,16 @@ fn weak_levels_are_proven_where_they_hold() {
         }
     }
     // Else the test would say little.
-    for (level, [broken, held]) in levels.iter().zip(counts) {
+    for (level, [violated, held]) in levels.iter().zip(counts) {
         let is_tested =
-            held > cases(3_000) / 10 && (broken > 20 || level.isolation <= Isolation::ReadCommitted);
-        assert!(is_tested, "{level}: {held} held, {broken} broken");
+            held > cases(3_000) / 10 && (violated > 20 || level.isolation <= Isolation::ReadCommitted);
+        assert!(is_tested, "{level}: {held} held, {violated} broken");
     }
 }
 
 /// Longer than what the places of a small clock can tell.
 #[test]
-fn long_sessions_are_causal_unless_one_goes_back() {
+fn long_sessions_are_causal_unless_a_read_is_non_monotonic() {
     const COUNT: i64 = 40_000;
     let level = Level {
         isolation: Isolation::Causal,

@@ -44,12 +44,12 @@ impl Relation {
         self
     }
 
-    pub(super) fn is_reflexive_somewhere(&self) -> bool {
+    pub(super) fn has_self_loop(&self) -> bool {
         (0..TXNS_MAX).any(|txn| self.has(txn, txn))
     }
 
     pub(super) fn has_cycle(self) -> bool {
-        self.closure().is_reflexive_somewhere()
+        self.closure().has_self_loop()
     }
 
     /// The same, the other way.

@@ -4,27 +4,27 @@ use splitbrain_checker::linearizable::Options as SearchOptions;
 use splitbrain_checker::model::{BuiltIn, decide_calls};
 
 use super::generate::{Objects, history};
-use super::{Did, Shown, calls, cases};
+use super::{Shown, TestOp, calls, cases};
 use crate::{Level, Options, Standing, check_levels};
 
 #[test]
 fn repeated_values_are_decided_as_by_the_search_and_lose_no_level() {
-    let (mut decided, mut broken) = (0, 0);
+    let (mut decided, mut violated) = (0, 0);
     for seed in 0..cases(1200) {
         let mut txns = history(seed, Objects::Registers, 5);
         let unique = check_levels(&calls(&txns), &Options::default()).expect("they are transactions");
-        for did in txns.iter_mut().flat_map(|txn| &mut txn.did) {
-            match did {
-                Did::Write(_, value) => *value %= 2,
-                Did::Read(_, value) => *value = Some(value.unwrap_or(0) % 2),
-                Did::Append(..) | Did::List(..) => {}
+        for micro_op in txns.iter_mut().flat_map(|txn| &mut txn.ops) {
+            match micro_op {
+                TestOp::Write(_, value) => *value %= 2,
+                TestOp::Read(_, value) => *value = Some(value.unwrap_or(0) % 2),
+                TestOp::Append(..) | TestOp::List(..) => {}
             }
         }
         // Writing 0 deletes.
         let mut calls = calls(&txns);
         calls.initial = Some(splitbrain_checker::call::Datum::Int(0));
         let report = check_levels(&calls, &Options::default()).expect("they are transactions");
-        for level in unique.those(Standing::Held) {
+        for level in unique.levels_with(Standing::Held) {
             assert_ne!(
                 report.standing(level),
                 Some(Standing::Broken),
@@ -35,7 +35,7 @@ fn repeated_values_are_decided_as_by_the_search_and_lose_no_level() {
         for anomaly in &report.anomalies {
             assert!(
                 !report
-                    .those(Standing::Held)
+                    .levels_with(Standing::Held)
                     .iter()
                     .any(|level| anomaly.breaks(*level)),
                 "seed {seed}"
@@ -50,11 +50,11 @@ fn repeated_values_are_decided_as_by_the_search_and_lose_no_level() {
                 Shown(&txns)
             );
             decided += 1;
-            broken += u64::from(standing == Standing::Broken);
+            violated += u64::from(standing == Standing::Broken);
         }
     }
     assert!(
-        decided * 100 > cases(1200) * 97 && broken * 10 > decided,
-        "{decided} decided, {broken} violated"
+        decided * 100 > cases(1200) * 97 && violated * 10 > decided,
+        "{decided} decided, {violated} violated"
     );
 }

@@ -9,12 +9,12 @@ use super::execution::{
 use super::relation::{Relation, TXNS_MAX};
 use crate::level::{Isolation, Level, Order};
 
-/// The levels of `wanted` that hold.
-pub(super) fn held(txns: &[Txn], wanted: &[Level]) -> Vec<Level> {
+/// The levels of `requested` that hold.
+pub(super) fn held(txns: &[Txn], requested: &[Level]) -> Vec<Level> {
     let mut held = Vec::new();
     let returned: Vec<usize> = (0..txns.len()).collect();
     let is_uncommitted = |level: &&Level| level.isolation == Isolation::ReadUncommitted;
-    for level in wanted.iter().filter(is_uncommitted) {
+    for level in requested.iter().filter(is_uncommitted) {
         let before = wrote_before(txns, level.order);
         if permutations(&returned)
             .iter()
@@ -37,7 +37,7 @@ pub(super) fn held(txns: &[Txn], wanted: &[Level]) -> Vec<Level> {
             continue;
         };
         let run = Run::new(txns, execution, Commits::of(&commits));
-        for level in wanted.iter().filter(|level| !is_uncommitted(level)) {
+        for level in requested.iter().filter(|level| !is_uncommitted(level)) {
             let is_atomic = level.isolation >= Isolation::ReadAtomic;
             if !held.contains(level)
                 && (is_consistent || !is_atomic)
@@ -76,7 +76,7 @@ struct Run {
     commits: Commits,
     /// By transaction those whose writes it saw, and those that committed before it and wrote a key that it writes too.
     seen: [u8; TXNS_MAX],
-    rivals: [u8; TXNS_MAX],
+    conflicts: [u8; TXNS_MAX],
     /// By transaction what it saw of each read, in order.
     shown: Vec<Vec<u8>>,
 }
@@ -91,20 +91,20 @@ impl Run {
                 .collect()
         };
         let shown: Vec<Vec<u8>> = execution.reads.iter().map(of_reads).collect();
-        let (mut seen, mut rivals) = ([0; TXNS_MAX], [0; TXNS_MAX]);
+        let (mut seen, mut conflicts) = ([0; TXNS_MAX], [0; TXNS_MAX]);
         for (txn, shown) in shown.iter().enumerate() {
             seen[txn] = shown.iter().fold(0, |all, some| all | some);
         }
         for writers in &execution.writers {
             for (at, writer) in writers.iter().enumerate() {
-                rivals[*writer] |= bits(&writers[..at]);
+                conflicts[*writer] |= bits(&writers[..at]);
             }
         }
         Self {
             execution,
             commits,
             seen,
-            rivals,
+            conflicts,
             shown,
         }
     }
@@ -148,7 +148,7 @@ impl Run {
             return self.commits.0;
         }
         if isolation != Isolation::Causal {
-            (0..TXNS_MAX).for_each(|txn| visible[txn] |= self.rivals[txn]);
+            (0..TXNS_MAX).for_each(|txn| visible[txn] |= self.conflicts[txn]);
         }
         // Whoever sees a transaction sees what that saw; of a snapshot also all that committed before it.
         for _ in 0..TXNS_MAX {

@@ -8,7 +8,7 @@ use splitbrain_checker::history::Outcome;
 use super::Refusal;
 use crate::level::Isolation::{self, ReadCommitted, ReadUncommitted};
 use crate::limits::Limits;
-use crate::micro_ops::{Deed, MicroOp, micro_ops};
+use crate::micro_ops::{MicroOp, MicroOpKind, micro_ops};
 
 /// A micro-op, with its position in the history.
 #[derive(Clone, Copy)]
@@ -30,7 +30,7 @@ pub(super) struct Read {
 }
 
 /// An anomaly that no commit order can explain.
-pub(super) struct Flaw {
+pub(super) struct Violation {
     pub(super) txn: usize,
     /// The weakest level that forbids it.
     pub(super) breaks: Isolation,
@@ -80,22 +80,22 @@ pub(super) fn counts<'a>(elements: impl IntoIterator<Item = &'a Datum>) -> BTree
     counts
 }
 
-/// Groups the accesses by key, and by element for sets. Anomalies of a whole set read go to `flaws`.
+/// Groups the accesses by key, and by element for sets. Anomalies of a whole set read go to `violations`.
 pub(super) fn by_object<'a>(
     calls: &'a Calls,
-    flaws: &mut Vec<Flaw>,
+    violations: &mut Vec<Violation>,
     limits: &Limits,
 ) -> Result<Vec<Accesses<'a>>, Refusal> {
     let mut all = Vec::new();
     for (txn, call) in calls.calls.iter().enumerate() {
         let taken = micro_ops(call, |op| {
-            all.extend((op.deed != Deed::Read || call.outcome == Outcome::Ok).then_some((txn, op)));
+            all.extend((op.kind != MicroOpKind::Read || call.outcome == Outcome::Ok).then_some((txn, op)));
             Ok(())
         });
         taken.map_err(Refusal::Wrong)?;
     }
     let mut sets: BTreeMap<&Datum, BTreeMap<&Datum, Vec<usize>>> = BTreeMap::new();
-    for (txn, op) in all.iter().filter(|(_, op)| op.deed == Deed::Add) {
+    for (txn, op) in all.iter().filter(|(_, op)| op.kind == MicroOpKind::Add) {
         sets.entry(op.key)
             .or_default()
             .entry(op.value)
@@ -105,13 +105,13 @@ pub(super) fn by_object<'a>(
     let mut objects: BTreeMap<(&Datum, Option<&Datum>), Accesses<'a>> = BTreeMap::new();
     let mut count = 0;
     for (step, (txn, op)) in all.into_iter().enumerate() {
-        limits.look(count * (size_of::<Access<'_>>() + size_of::<Read>()))?;
+        limits.check(count * (size_of::<Access<'_>>() + size_of::<Read>()))?;
         let mut note = |element: Option<&'a Datum>, value: &'a Datum| {
             count += 1;
             let version = op.version.filter(|_| element.is_none());
             let object = objects.entry((op.key, element)).or_default();
             let op = MicroOp { value, version, ..op };
-            if op.deed == Deed::Read {
+            if op.kind == MicroOpKind::Read {
                 return object.reads.push(Access { txn, step, op });
             }
             let place = object.writes.len();
@@ -121,10 +121,10 @@ pub(super) fn by_object<'a>(
             }
             object.writes.push(Access { txn, step, op });
         };
-        match (op.deed, sets.get(op.key)) {
-            (Deed::Read, Some(adders)) if *op.value == Datum::Nil || op.value.elements().is_some() => {
+        match (op.kind, sets.get(op.key)) {
+            (MicroOpKind::Read, Some(adders)) if *op.value == Datum::Nil || op.value.elements().is_some() => {
                 let read = counts(op.value.elements().unwrap_or_default());
-                flaws.extend(flaw_of_set(txn, &read, adders));
+                violations.extend(set_violation(txn, &read, adders));
                 for member in adders.keys() {
                     note(
                         Some(member),
@@ -136,8 +136,8 @@ pub(super) fn by_object<'a>(
                     );
                 }
             }
-            (Deed::Add, _) => note(Some(op.value), op.value),
-            (Deed::Read | Deed::Write | Deed::Append, None) => note(None, op.value),
+            (MicroOpKind::Add, _) => note(Some(op.value), op.value),
+            (MicroOpKind::Read | MicroOpKind::Write | MicroOpKind::Append, None) => note(None, op.value),
             _ => return Err(misused(&op)),
         }
     }
@@ -153,17 +153,17 @@ pub(super) fn misused(op: &MicroOp<'_>) -> Refusal {
 }
 
 /// The most severe anomaly of a set read, given the transactions that added each element.
-fn flaw_of_set(
+fn set_violation(
     txn: usize,
     read: &BTreeMap<&Datum, usize>,
     adders: &BTreeMap<&Datum, Vec<usize>>,
-) -> Option<Flaw> {
-    let flaw = |breaks, what| Flaw { txn, breaks, what };
+) -> Option<Violation> {
+    let violation = |breaks, what| Violation { txn, breaks, what };
     if read
         .iter()
         .any(|(element, times)| *times > adders.get(element).map_or(0, Vec::len))
     {
-        return Some(flaw(
+        return Some(violation(
             ReadUncommitted,
             "read an element more often than it was added",
         ));
@@ -174,7 +174,7 @@ fn flaw_of_set(
         .keys()
         .any(|element| matches!(&adders[element][..], [by] if *by != txn && missed.contains(by)));
     is_partial.then(|| {
-        flaw(
+        violation(
             ReadCommitted,
             "read only part of what another transaction added to a set",
         )

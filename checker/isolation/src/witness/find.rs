@@ -8,10 +8,10 @@ use super::Proof;
 use crate::ambiguous::assume_writes;
 use crate::anomaly::Anomaly;
 use crate::counters;
-use crate::decide::Judge;
+use crate::decide::LevelChecker;
 use crate::facts::Facts;
 use crate::level::{Isolation, Level, Order};
-use crate::limits::{Limits, Options, Spent};
+use crate::limits::{LimitExceeded, Limits, Options};
 use crate::naming::fewest;
 use crate::observe::observe;
 use crate::report::{Report, Standing};
@@ -32,7 +32,7 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
     }
     let limits = Limits::new(options);
     let txns = Txns::of(calls, &limits).map_err(|bad| bad.why)?;
-    let txns = txns.map_err(|spent| spent.to_string())?;
+    let txns = txns.map_err(|exceeded| exceeded.to_string())?;
     let facts = Facts::of(&txns, &observe(&txns));
     let anomalies = report.anomalies.iter().filter(|anomaly| anomaly.breaks(level));
     let is_cycle = |anomaly: &Anomaly| anomaly.cycle.is_some() || anomaly.steps.len() > 1;
@@ -41,7 +41,7 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
         anomalies.min_by_key(|anomaly| is_cycle(anomaly)),
     ) {
         (Some(Standing::Held), _) => Proof::Valid {
-            commits: commits(&facts, level, &limits).map_err(|spent| spent.to_string())?,
+            commits: commits(&facts, level, &limits).map_err(|exceeded| exceeded.to_string())?,
         },
         (Some(Standing::Broken), Some(anomaly)) => Proof::Invalid {
             transactions: match is_cycle(anomaly)
@@ -73,7 +73,7 @@ fn by_initial_writes(txns: &Txns<'_>, level: Level, limits: &Limits) -> Option<P
 }
 
 /// A commit order for the level. That of a stronger level also works, and is faster to find and to validate.
-fn commits(facts: &Facts, level: Level, limits: &Limits) -> Result<Vec<u32>, Spent> {
+fn commits(facts: &Facts, level: Level, limits: &Limits) -> Result<Vec<u32>, LimitExceeded> {
     let strong = |order: Order| {
         [Isolation::Serializable, Isolation::SnapshotIsolation].map(|isolation| Level { isolation, order })
     };
@@ -81,6 +81,6 @@ fn commits(facts: &Facts, level: Level, limits: &Limits) -> Result<Vec<u32>, Spe
     let stronger = stronger.filter(|stronger| !level.isolation.is_quick() && stronger.implies(level));
     let found = stronger
         .chain([level])
-        .find_map(|level| Judge::new(facts, limits).commits(level));
-    found.ok_or_else(|| limits.reached().unwrap_or(Spent::Untold))
+        .find_map(|level| LevelChecker::new(facts, limits).commits(level));
+    found.ok_or_else(|| limits.reached().unwrap_or(LimitExceeded::Inconclusive))
 }

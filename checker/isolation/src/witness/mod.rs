@@ -18,7 +18,7 @@ use splitbrain_checker::history::Outcome;
 use self::record::Record;
 use self::replay::Replay;
 use crate::level::{Isolation, Level};
-use crate::limits::{Limits, Options, Spent};
+use crate::limits::{LimitExceeded, Limits, Options};
 
 /// A witness of a verdict. Transactions are identified by the indices of their calls.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,9 +47,9 @@ pub enum Refusal {
     Undecided(String),
 }
 
-impl From<Spent> for Refusal {
-    fn from(spent: Spent) -> Self {
-        Self::Undecided(spent.to_string())
+impl From<LimitExceeded> for Refusal {
+    fn from(exceeded: LimitExceeded) -> Self {
+        Self::Undecided(exceeded.to_string())
     }
 }
 
@@ -86,15 +86,15 @@ impl Proof {
         limits: &Limits,
     ) -> Result<(), Refusal> {
         let wrong = |why: String| Err(Refusal::Wrong(why));
-        let judges_reads = level.isolation != Isolation::ReadUncommitted;
+        let checks_reads = level.isolation != Isolation::ReadUncommitted;
         // If dirty reads are allowed, being read does not prove that a transaction committed.
         let committed = |txn: &usize| {
-            calls.calls[*txn].outcome == Outcome::Ok || (judges_reads && record.seen.contains(txn))
+            calls.calls[*txn].outcome == Outcome::Ok || (checks_reads && record.seen.contains(txn))
         };
-        let mut flaws = record
-            .flaws
+        let mut violations = record
+            .violations
             .iter()
-            .filter(|flaw| level.isolation.implies(flaw.breaks));
+            .filter(|violation| level.isolation.implies(violation.breaks));
         let (Self::Valid { commits: named } | Self::Invalid { transactions: named }) = self;
         let mut sorted: Vec<usize> = named.iter().map(|txn| *txn as usize).collect();
         sorted.sort_unstable();
@@ -103,22 +103,25 @@ impl Proof {
             return wrong("it lists an op twice, or an op that is not in the history".to_owned());
         }
         if let Self::Invalid { .. } = self {
-            if flaws.any(|flaw| sorted.binary_search(&flaw.txn).is_ok()) {
+            if violations.any(|violation| sorted.binary_search(&violation.txn).is_ok()) {
                 return Ok(());
             }
             sorted.retain(committed);
             if sorted.len() > SEARCHED_MAX {
-                return Err(Spent::Work.into());
+                return Err(LimitExceeded::Work.into());
             }
             return match Replay::new(calls, record, level, &sorted, limits).has_order()? {
                 true => wrong(format!("its transactions have an order that satisfies {level}")),
                 false => Ok(()),
             };
         }
-        if let Some(flaw) = flaws.next() {
-            return wrong(format!("op {} {}", flaw.txn, flaw.what));
+        if let Some(violation) = violations.next() {
+            return wrong(format!("op {} {}", violation.txn, violation.what));
         }
-        if let Some(txn) = record.unclear.filter(|_| judges_reads || record.reads_tell_order) {
+        if let Some(txn) = record
+            .unclear
+            .filter(|_| checks_reads || record.reads_determine_order)
+        {
             return wrong(format!(
                 "op {txn} has a read that does not identify the write that it saw"
             ));

@@ -7,10 +7,10 @@ use splitbrain_checker::history::Outcome;
 use splitbrain_checker::sort::SortByInts;
 
 use super::Refusal;
-use super::accesses::{Access, Accesses, Flaw, Read, by_object, counts, misused};
+use super::accesses::{Access, Accesses, Read, Violation, by_object, counts, misused};
 use crate::level::Isolation::{self, ReadAtomic, ReadCommitted, ReadUncommitted};
-use crate::limits::{Limits, Spent};
-use crate::micro_ops::{Deed, MicroOp, may_be_list, sequence};
+use crate::limits::{LimitExceeded, Limits};
+use crate::micro_ops::{MicroOp, MicroOpKind, may_be_list, sequence};
 
 /// A history, by object. Each member of a set is an object of its own: a register that holds its element or nil.
 #[derive(Default)]
@@ -20,11 +20,11 @@ pub(super) struct Record {
     pub(super) reads: Vec<Vec<Read>>,
     /// The transactions with a write that was read.
     pub(super) seen: BTreeSet<usize>,
-    pub(super) flaws: Vec<Flaw>,
+    pub(super) violations: Vec<Violation>,
     /// A transaction with a read that does not identify its writer. Such reads are omitted.
     pub(super) unclear: Option<usize>,
     /// Whether reads determine the order of writes, through lists or versions.
-    pub(super) reads_tell_order: bool,
+    pub(super) reads_determine_order: bool,
     /// Whether a read of the initial value is assumed to have seen a write of that value, if there is one.
     assumes_writes: bool,
 }
@@ -46,19 +46,19 @@ impl Record {
             ..Self::default()
         };
         record.reads.resize_with(calls.calls.len(), Vec::new);
-        let mut objects = by_object(calls, &mut record.flaws, limits)?;
+        let mut objects = by_object(calls, &mut record.violations, limits)?;
         let mut orders = Vec::new();
         for (number, object) in objects.iter_mut().enumerate() {
             let is_list = match object.writes.first() {
-                Some(write) => write.op.deed == Deed::Append,
+                Some(write) => write.op.kind == MicroOpKind::Append,
                 None => object
                     .reads
                     .iter()
                     .any(|read| may_be_list(read.op.value) && Some(read.op.value) != calls.initial.as_ref()),
             };
-            let suits = |op: &MicroOp<'_>| match op.deed {
-                Deed::Read => !is_list || *op.value == Datum::Nil || may_be_list(op.value),
-                deed => (deed == Deed::Append) == is_list,
+            let suits = |op: &MicroOp<'_>| match op.kind {
+                MicroOpKind::Read => !is_list || *op.value == Datum::Nil || may_be_list(op.value),
+                deed => (deed == MicroOpKind::Append) == is_list,
             };
             if let Some(other) = object
                 .writes
@@ -82,8 +82,8 @@ impl Record {
         Ok(record)
     }
 
-    fn flaw(&mut self, at: &Access<'_>, breaks: Isolation, what: &'static str) {
-        self.flaws.push(Flaw {
+    fn violation(&mut self, at: &Access<'_>, breaks: Isolation, what: &'static str) {
+        self.violations.push(Violation {
             txn: at.txn,
             breaks,
             what,
@@ -107,14 +107,14 @@ impl Record {
             .cloned()
             .unwrap_or_default();
         if writes.is_empty() {
-            self.flaw(read, ReadUncommitted, "read a value that was never written");
+            self.violation(read, ReadUncommitted, "read a value that was never written");
         }
         writes.retain(|write| calls.calls[object.writes[*write].txn].outcome != Outcome::Fail);
         let Some(first) = writes.first() else {
-            self.flaw(read, ReadCommitted, "read an uncommitted value");
+            self.violation(read, ReadCommitted, "read an uncommitted value");
             return None;
         };
-        if object.writes[*first].op.deed != Deed::Append {
+        if object.writes[*first].op.kind != MicroOpKind::Append {
             writes.reverse();
             writes.dedup_by_key(|write| object.writes[*write].txn);
             if may_be_initial || writes.len() > 1 {
@@ -147,13 +147,13 @@ impl Record {
             .map(writer)
             .any(|write| write.txn == read.txn && write.step > read.step)
         {
-            self.flaw(read, ReadCommitted, "read a value that it wrote only later");
+            self.violation(read, ReadCommitted, "read a value that it wrote only later");
         }
         if writes
             .last()
             .is_some_and(|last| writer(last).txn != read.txn && !object.is_last(*last))
         {
-            self.flaw(
+            self.violation(
                 read,
                 ReadCommitted,
                 "read an intermediate value of another transaction",
@@ -178,11 +178,11 @@ impl Record {
         number: usize,
         object: &mut Accesses<'_>,
         limits: &Limits,
-    ) -> Result<(), Spent> {
+    ) -> Result<(), LimitExceeded> {
         let is_member = object
             .writes
             .first()
-            .is_some_and(|write| write.op.deed == Deed::Add);
+            .is_some_and(|write| write.op.kind == MicroOpKind::Add);
         let initial = calls
             .initial
             .as_ref()
@@ -193,7 +193,7 @@ impl Record {
         let is_rewritten = object.writes.iter().any(may_write_initial);
         let mut versions = Vec::new();
         for (at, read) in object.reads.iter().enumerate() {
-            limits.look(0)?;
+            limits.check(0)?;
             let (value, (own, is_writer)) = (read.op.value, object.own(read));
             let updates = is_writer && own.is_empty();
             let earlier = object.reads[..at]
@@ -201,7 +201,7 @@ impl Record {
                 .filter(|earlier| earlier.txn == read.txn);
             let expected = own.last().copied().or(earlier.map(|earlier| earlier.op.value));
             if expected.is_some_and(|expected| expected != value) {
-                self.flaw(read, ReadAtomic, "contradicts what it read or wrote before");
+                self.violation(read, ReadAtomic, "contradicts what it read or wrote before");
             }
             if own.contains(&value) {
                 continue;
@@ -229,20 +229,21 @@ impl Record {
         number: usize,
         object: &Accesses<'_>,
         limits: &Limits,
-    ) -> Result<Vec<usize>, Spent> {
+    ) -> Result<Vec<usize>, LimitExceeded> {
         let mut views: Vec<View<'_>> = Vec::new();
         for read in &object.reads {
-            limits.look(0)?;
-            let (whole, (own, is_writer)) = (sequence(read.op.value).unwrap_or_default(), object.own(read));
-            let (others, end) = whole.split_at(whole.len().saturating_sub(own.len()));
+            limits.check(0)?;
+            let (full_list, (own, is_writer)) =
+                (sequence(read.op.value).unwrap_or_default(), object.own(read));
+            let (others, end) = full_list.split_at(full_list.len().saturating_sub(own.len()));
             let has_own = end.iter().eq(own);
-            let list = if has_own { others } else { whole };
+            let list = if has_own { others } else { full_list };
             if !has_own
                 || views
                     .last()
                     .is_some_and(|(earlier, seen, _)| earlier.txn == read.txn && *seen != list)
             {
-                self.flaw(read, ReadAtomic, "contradicts what it read or appended before");
+                self.violation(read, ReadAtomic, "contradicts what it read or appended before");
             }
             let writes: Vec<Option<usize>> = list
                 .iter()
@@ -251,7 +252,7 @@ impl Record {
             let (mut before, is_clear) = (BTreeSet::new(), writes.iter().all(Option::is_some));
             for write in writes.iter().flatten() {
                 if is_clear && *write > 0 && !object.is_last(write - 1) && !before.contains(&(write - 1)) {
-                    self.flaw(read, ReadCommitted, "read an append without the one before it");
+                    self.violation(read, ReadCommitted, "read an append without the one before it");
                 }
                 before.insert(*write);
             }
@@ -265,11 +266,11 @@ impl Record {
                     .filter(may_have)
                     .count()
             };
-            if counts(whole)
+            if counts(full_list)
                 .iter()
                 .any(|(element, times)| *times > appends(element).max(1))
             {
-                self.flaw(
+                self.violation(
                     read,
                     ReadUncommitted,
                     "read an element more often than it was appended",
@@ -293,7 +294,7 @@ impl Record {
         let mut agreed = (0..longest.len()).find(is_repeated).unwrap_or(longest.len());
         for (read, list, _) in &views {
             if let Some(differs) = list.iter().zip(*longest).position(|(one, other)| one != other) {
-                self.flaw(
+                self.violation(
                     read,
                     ReadCommitted,
                     "read a list in a different order than other transactions",
@@ -307,7 +308,7 @@ impl Record {
     /// Adds an object, with its writers in the order that reads of a list show, and then in that of their versions.
     fn order(&mut self, calls: &Calls, object: &Accesses<'_>, of_list: Option<Vec<usize>>) {
         let is_list = of_list.is_some();
-        self.reads_tell_order |= is_list || object.reads.iter().any(|read| read.op.version.is_some());
+        self.reads_determine_order |= is_list || object.reads.iter().any(|read| read.op.version.is_some());
         let mut ordered = of_list.unwrap_or_default();
         let (txn, version) = (
             |write: &usize| object.writes[*write].txn,
@@ -326,7 +327,7 @@ impl Record {
             .filter(|write| object.is_last(**write) && version(write).is_some())
         {
             if version(write) < highest {
-                self.flaw(
+                self.violation(
                     &object.writes[*write],
                     ReadUncommitted,
                     "has a lower version than an earlier append",

@@ -8,7 +8,7 @@ use splitbrain_checker::history::Outcome;
 use super::accesses::Read;
 use super::record::Record;
 use crate::level::{Isolation, Level, Order};
-use crate::limits::{Limits, Spent};
+use crate::limits::{LimitExceeded, Limits};
 
 /// The maximum number of commits that a search tries.
 const TRIES_MAX: u32 = 20_000_000;
@@ -87,11 +87,11 @@ impl<'a> Replay<'a> {
     }
 
     /// Whether the remaining transactions can commit in some order.
-    pub(super) fn has_order(&mut self) -> Result<bool, Spent> {
+    pub(super) fn has_order(&mut self) -> Result<bool, LimitExceeded> {
         for (_, txn) in self.open.clone() {
             self.tries += 1;
             if self.tries > TRIES_MAX {
-                return Err(Spent::Work);
+                return Err(LimitExceeded::Work);
             }
             if self.commit(txn)? {
                 if self.has_order()? {
@@ -104,7 +104,7 @@ impl<'a> Replay<'a> {
     }
 
     /// Commits a transaction if it can be next, and returns whether it could.
-    pub(super) fn commit(&mut self, txn: usize) -> Result<bool, Spent> {
+    pub(super) fn commit(&mut self, txn: usize) -> Result<bool, LimitExceeded> {
         let is_early = self.needs[txn].iter().any(|needed| !self.is_committed[*needed])
             || self
                 .open
@@ -149,8 +149,8 @@ impl<'a> Replay<'a> {
     }
 
     /// Whether a read of `txn` must see a committed `writer`. This is the definition of the levels.
-    fn must_see(&self, txn: usize, read: &Read, writer: usize) -> Result<bool, Spent> {
-        self.limits.look(0)?;
+    fn must_see(&self, txn: usize, read: &Read, writer: usize) -> Result<bool, LimitExceeded> {
+        self.limits.check(0)?;
         let mut since = self
             .commits
             .iter()
@@ -169,7 +169,7 @@ impl<'a> Replay<'a> {
             Isolation::Causal | Isolation::ParallelSnapshotIsolation => {
                 let mut past = vec![txn];
                 for other in since.chain([writer]) {
-                    self.limits.look(0)?;
+                    self.limits.check(0)?;
                     if past.iter().rev().any(|later| self.sees(*later, other)) {
                         past.push(other);
                     }
@@ -186,7 +186,7 @@ impl<'a> Replay<'a> {
 
     /// Whether a transaction directly sees one that committed `before` it.
     fn sees(&self, txn: usize, before: usize) -> bool {
-        let are_rivals = || {
+        let have_write_conflict = || {
             self.writes[txn]
                 .iter()
                 .any(|object| self.writes[before].contains(object))
@@ -195,7 +195,7 @@ impl<'a> Replay<'a> {
             || self.record.reads[txn]
                 .iter()
                 .any(|read| read.shown.contains(&before))
-            || (self.level.isolation.implies(Isolation::ParallelSnapshotIsolation) && are_rivals())
+            || (self.level.isolation.implies(Isolation::ParallelSnapshotIsolation) && have_write_conflict())
     }
 
     /// Whether session order or real time, as far as the level requires them, orders `one` before `other`.

@@ -7,7 +7,7 @@ use splitbrain_checker::call::Datum;
 use crate::txns::Txns;
 
 /// Access to these details, for either representation of a history.
-pub(crate) trait Told {
+pub(crate) trait TxnDetails {
     /// The process that ran a transaction.
     fn process(&self, call: u32) -> Cow<'_, Datum>;
     /// The name of a key.
@@ -22,7 +22,7 @@ pub(crate) trait Told {
     fn read(&self, call: u32, key: u32, earlier: usize) -> Option<Cow<'_, Datum>>;
 }
 
-impl Told for Txns<'_> {
+impl TxnDetails for Txns<'_> {
     fn process(&self, call: u32) -> Cow<'_, Datum> {
         Cow::Borrowed(&self.calls.calls[call as usize].process)
     }
