@@ -18,7 +18,7 @@ pub enum Spent {
     Memory,
     /// No limit was reached, but the history has too little information for a verdict.
     #[error("the history has too little information")]
-    Untold,
+    Inconclusive,
 }
 
 /// The progress of a search within one object.
@@ -34,7 +34,7 @@ pub struct Reached {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Undecided {
     /// The limit.
-    pub spent: Spent,
+    pub exceeded: Spent,
     /// The number of objects without a verdict.
     pub objects: usize,
     /// The total number of objects.
@@ -48,12 +48,12 @@ impl Undecided {
     /// Summarizes the undecided objects among `of`, each given by its limit, name and progress. Returns `None` if there
     /// are none.
     pub(crate) fn new(left: Vec<(Spent, Option<String>, Option<Reached>)>, of: usize) -> Option<Self> {
-        let (spent, objects) = (left.first()?.0, left.len());
+        let (exceeded, objects) = (left.first()?.0, left.len());
         let reached = left
             .into_iter()
             .filter_map(|(_, name, reached)| Some((name.filter(|_| of > 1), reached?)));
         Some(Self {
-            spent,
+            exceeded,
             objects,
             of,
             furthest: reached.max_by_key(|(_, reached)| reached.of - reached.ops),
@@ -64,12 +64,15 @@ impl Undecided {
 impl fmt::Display for Undecided {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
-            spent, objects, of, ..
+            exceeded,
+            objects,
+            of,
+            ..
         } = self;
         match of {
-            _ if *spent == Spent::Untold => return write!(f, "{spent}"),
-            1 => write!(f, "{spent} before there was a verdict")?,
-            _ => write!(f, "{spent} before {objects} of {of} objects were decided")?,
+            _ if *exceeded == Spent::Inconclusive => return write!(f, "{exceeded}"),
+            1 => write!(f, "{exceeded} before there was a verdict")?,
+            _ => write!(f, "{exceeded} before {objects} of {of} objects were decided")?,
         }
         let Some((name, Reached { ops, of })) = &self.furthest else {
             return Ok(());
@@ -93,7 +96,7 @@ pub struct Budget {
 }
 
 /// The number of steps between two clock reads, which is about 100 µs of work.
-const STEPS_PER_LOOK: usize = 1024;
+const STEPS_PER_CLOCK_READ: usize = 1024;
 
 impl Budget {
     /// A budget with an optional deadline and a memory limit.
@@ -134,15 +137,15 @@ impl Budget {
             return Err(Spent::Memory);
         }
         let steps = self.steps.get().saturating_add(steps);
-        self.steps.set(steps % STEPS_PER_LOOK);
-        if steps < STEPS_PER_LOOK {
+        self.steps.set(steps % STEPS_PER_CLOCK_READ);
+        if steps < STEPS_PER_CLOCK_READ {
             return Ok(());
         }
-        self.look()
+        self.check_deadline()
     }
 
     /// Reads the clock, and fails if the deadline has passed.
-    pub(crate) fn look(&self) -> Result<(), Spent> {
+    pub(crate) fn check_deadline(&self) -> Result<(), Spent> {
         match self.deadline {
             Some(deadline) if Instant::now() >= deadline => Err(Spent::Time),
             _ => Ok(()),
@@ -182,43 +185,43 @@ mod tests {
     use super::{Budget, Reached, Spent, Undecided};
 
     #[test]
-    fn parts_of_a_budget_end_no_later_than_the_whole() {
-        let whole = Budget::new(Some(Instant::now()), 10);
-        for part in [whole.within(Duration::from_secs(60)), whole.share(1, 2)] {
-            assert_eq!(part.look(), Err(Spent::Time));
+    fn sub_budgets_expire_no_later_than_their_parent() {
+        let parent = Budget::new(Some(Instant::now()), 10);
+        for part in [parent.within(Duration::from_secs(60)), parent.share(1, 2)] {
+            assert_eq!(part.check_deadline(), Err(Spent::Time));
             assert_eq!(part.of_bytes(20).spend(11), Err(Spent::Memory));
         }
         let endless = Budget::new(None, 10);
-        assert_eq!(endless.share(1, 2).look(), Ok(()));
-        assert_eq!(endless.within(Duration::ZERO).look(), Err(Spent::Time));
+        assert_eq!(endless.share(1, 2).check_deadline(), Ok(()));
+        assert_eq!(endless.within(Duration::ZERO).check_deadline(), Err(Spent::Time));
         assert_eq!(endless.of_bytes(5).spend(6), Err(Spent::Memory));
     }
 
     #[test]
-    fn what_was_left_is_told_in_words() {
+    fn undecided_objects_are_described() {
         let reached = |ops, of| Some(Reached { ops, of });
-        let told = |left, of| Undecided::new(left, of).unwrap().to_string();
+        let message = |left, of| Undecided::new(left, of).unwrap().to_string();
         let one = vec![(Spent::Time, Some("7".to_owned()), reached(812, 1_000))];
         assert_eq!(
-            told(one.clone(), 1),
+            message(one.clone(), 1),
             "the time limit expired before there was a verdict; by then 812 of 1000 completed ops were \
              explained (81 %)"
         );
         let other = (Spent::Time, Some("8".to_owned()), reached(0, 100));
         assert_eq!(
-            told([one, vec![other]].concat(), 12),
+            message([one, vec![other]].concat(), 12),
             "the time limit expired before 2 of 12 objects were decided; by then 812 of 1000 completed ops \
              on 7 were explained (81 %)"
         );
         assert_eq!(
-            told(vec![(Spent::Memory, None, None)], 2),
+            message(vec![(Spent::Memory, None, None)], 2),
             "the memory limit was reached before 1 of 2 objects were decided"
         );
         assert_eq!(Undecided::new(Vec::new(), 2), None);
     }
 
     #[test]
-    fn a_long_step_brings_the_next_look_forward() {
+    fn a_long_step_triggers_an_earlier_clock_read() {
         let past = Budget::new(Some(Instant::now()), 10);
         assert_eq!(past.spend_steps(7, 0), Ok(()));
         assert_eq!(past.spend_steps(1 << 20, 0), Err(Spent::Time));

@@ -191,11 +191,11 @@ pub(crate) fn is_linearizable(history: &History, options: &Options) -> Result<bo
 
 /// What was not decided, if anything.
 fn undecided(keys: &[KeyReport]) -> Option<Undecided> {
-    let gave_up = keys.iter().filter_map(|key| {
-        let spent = key.linearizable.err()?;
-        Some((spent, Some(format!("key {}", key.key)), key.reached))
+    let undecided_keys = keys.iter().filter_map(|key| {
+        let exceeded = key.linearizable.err()?;
+        Some((exceeded, Some(format!("key {}", key.key)), key.reached))
     });
-    Undecided::new(gave_up.collect(), keys.len())
+    Undecided::new(undecided_keys.collect(), keys.len())
 }
 
 /// Runs `check` with the number of threads in `options`.
@@ -212,7 +212,7 @@ pub(crate) fn in_pool<T: Send>(options: &Options, check: impl FnOnce() -> T + Se
 
 fn decide_all(history: &History, options: &Options, deadline: Option<Instant>) -> Vec<Decided> {
     let mut keys = split(history);
-    let threads = match is_worth_threads(keys.len(), history.ops.len()) {
+    let threads = match should_parallelize(keys.len(), history.ops.len()) {
         true => rayon::current_num_threads().max(1),
         // Asking for their number would start them.
         false => 1,
@@ -227,7 +227,7 @@ fn decide_all(history: &History, options: &Options, deadline: Option<Instant>) -
     let open = |key| Decided {
         key,
         algorithm: Algorithm::Frontier,
-        decision: Decision::GaveUp(Spent::Untold),
+        decision: Decision::Unknown(Spent::Inconclusive),
         reached: None,
     };
     // No search begins until every key had the checks that need none.
@@ -245,7 +245,7 @@ fn decide_all(history: &History, options: &Options, deadline: Option<Instant>) -
         deadline = deadline.map(|deadline| deadline.min(Instant::now() + REFUTED_SEARCH_TIME));
     }
     let mut decided = each(decided, &|mut found| {
-        if found.decision.linearizable() == Err(Spent::Untold) {
+        if found.decision.linearizable() == Err(Spent::Inconclusive) {
             let budget = Budget::new(deadline, memory_bytes);
             found.decision = by_search(&found.key, &budget);
             found.reached = budget.reached();
@@ -280,7 +280,7 @@ fn reports(decided: &[Decided]) -> Vec<KeyReport> {
 const THREADED_OPS_MIN: usize = 4096;
 
 /// Whether there are enough objects and operations to check in parallel.
-pub(crate) fn is_worth_threads(objects: usize, ops: usize) -> bool {
+pub(crate) fn should_parallelize(objects: usize, ops: usize) -> bool {
     objects > 1 && ops >= THREADED_OPS_MIN
 }
 
@@ -297,7 +297,7 @@ pub(crate) enum Decision {
     Witnesses(Vec<Witness>),
     /// Not linearizable: no configuration survives the return of this op.
     Culprit(u32),
-    GaveUp(Spent),
+    Unknown(Spent),
 }
 
 impl Decision {
@@ -305,7 +305,7 @@ impl Decision {
         match self {
             Self::Linearizable => Ok(true),
             Self::Witnesses(_) | Self::Culprit(_) => Ok(false),
-            Self::GaveUp(spent) => Err(*spent),
+            Self::Unknown(exceeded) => Err(*exceeded),
         }
     }
 }
@@ -318,13 +318,13 @@ pub(crate) fn decide(key: &KeyOps, budget: &Budget) -> (Algorithm, Decision) {
 
 /// Decides a key by zones, or refutes it by a necessary condition.
 fn without_search(key: &KeyOps, budget: &Budget) -> Option<(Algorithm, Decision)> {
-    if let Err(spent) = budget.look() {
-        return Some((Algorithm::Zones, Decision::GaveUp(spent)));
+    if let Err(exceeded) = budget.check_deadline() {
+        return Some((Algorithm::Zones, Decision::Unknown(exceeded)));
     }
     match zones::check(key) {
-        zones::Answer::Linearizable => Some((Algorithm::Zones, Decision::Linearizable)),
-        zones::Answer::Violations(witnesses) => Some((Algorithm::Zones, Decision::Witnesses(witnesses))),
-        zones::Answer::NotApplicable => {
+        zones::ZoneResult::Linearizable => Some((Algorithm::Zones, Decision::Linearizable)),
+        zones::ZoneResult::Violations(witnesses) => Some((Algorithm::Zones, Decision::Witnesses(witnesses))),
+        zones::ZoneResult::NotApplicable => {
             let witness = restored::witness(key, &restored::suspects(key)?).or_else(|| impossible(key))?;
             Some((Algorithm::Frontier, Decision::Witnesses(vec![witness])))
         }
@@ -370,9 +370,9 @@ fn by_search(key: &KeyOps, budget: &Budget) -> Decision {
 /// Decides a key by the frontier search.
 pub(crate) fn by_frontier(key: &KeyOps, budget: &Budget) -> Decision {
     match frontier::search(&Register, &register_ops(key), budget, false) {
-        Ok(frontier::Answer::Linearizable(_)) => Decision::Linearizable,
-        Ok(frontier::Answer::Stuck(stuck)) => Decision::Culprit(stuck.culprit),
-        Err(spent) => Decision::GaveUp(spent),
+        Ok(frontier::SearchResult::Linearizable(_)) => Decision::Linearizable,
+        Ok(frontier::SearchResult::Stuck(stuck)) => Decision::Culprit(stuck.culprit),
+        Err(exceeded) => Decision::Unknown(exceeded),
     }
 }
 
@@ -410,7 +410,7 @@ fn verdict(history: &History, decided: &[Decided], options: &Options, deadline: 
 fn evidence_len(key: &KeyOps, decision: &Decision) -> usize {
     match decision {
         Decision::Witnesses(witnesses) => witnesses.iter().map(|w| w.ops.len()).min().unwrap_or(usize::MAX),
-        Decision::Culprit(_) | Decision::Linearizable | Decision::GaveUp(_) => key.ops.len(),
+        Decision::Culprit(_) | Decision::Linearizable | Decision::Unknown(_) => key.ops.len(),
     }
 }
 
@@ -422,7 +422,7 @@ fn explained(
 ) -> Verdict {
     let count = u32::try_from(invalid.len()).unwrap_or(u32::MAX);
     let limit = options.shrink_time_limit / count;
-    let in_parallel = is_worth_threads(invalid.len(), history.ops.len());
+    let in_parallel = should_parallelize(invalid.len(), history.ops.len());
     let threads = match in_parallel {
         true => rayon::current_num_threads().max(1),
         false => 1,
@@ -451,15 +451,15 @@ fn explained(
         false => invalid.iter().enumerate().map(explain_key).collect(),
     };
     let mut best: Option<Counterexample> = None;
-    let mut doubt = None;
+    let mut inconclusive = None;
     for counterexample in counterexamples {
         match counterexample {
             Ok(c) if best.as_ref().is_none_or(|b| c.rank() < b.rank()) => best = Some(c),
             Ok(_) => {}
-            Err(reason) => doubt = Some(reason),
+            Err(reason) => inconclusive = Some(reason),
         }
     }
-    match (best, doubt) {
+    match (best, inconclusive) {
         (Some(best), _) => Verdict::Invalid(Box::new(best)),
         (None, Some(reason)) => Verdict::Unknown(reason),
         (None, None) => unreachable!("there is at least one invalid key, and each gives one or the other"),

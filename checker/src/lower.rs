@@ -118,12 +118,12 @@ pub(crate) fn split(history: &History) -> Vec<KeyOps> {
         if keys.get(slot).is_none_or(|last| last.key != op.key) {
             slot = *slots.entry(op.key).or_insert_with(|| {
                 // Many histories have a single key.
-                let room = if keys.is_empty() {
+                let capacity = if keys.is_empty() {
                     history.ops.len().min(FIRST_KEY_OPS)
                 } else {
                     0
                 };
-                keys.push(Lowering::new(op.key, room));
+                keys.push(Lowering::new(op.key, capacity));
                 keys.len() - 1
             });
         }
@@ -141,10 +141,10 @@ struct Lowering {
 }
 
 impl Lowering {
-    fn new(key: Key, room: usize) -> Self {
+    fn new(key: Key, capacity: usize) -> Self {
         Self {
             key,
-            ops: Vec::with_capacity(room),
+            ops: Vec::with_capacity(capacity),
             ids: Ids::default(),
         }
     }
@@ -221,16 +221,16 @@ struct Ids {
 }
 
 /// The array's size is this factor times the number of values, plus a constant.
-const DENSE_ROOM: usize = 4;
+const DENSE_FACTOR: usize = 4;
 const DENSE_MIN: usize = 64;
 
 impl Ids {
     fn of(&mut self, value: Value) -> u32 {
         let place = usize::try_from(value.0).unwrap_or(usize::MAX);
-        let room = DENSE_ROOM * self.count as usize + DENSE_MIN;
+        let capacity = DENSE_FACTOR * self.count as usize + DENSE_MIN;
         // The array stops growing once the table is used, because entries are never moved.
-        if place >= self.dense.len() && place < room && self.sparse.is_empty() {
-            self.dense.resize(room, 0);
+        if place >= self.dense.len() && place < capacity && self.sparse.is_empty() {
+            self.dense.resize(capacity, 0);
         }
         let id = match self.dense.get_mut(place) {
             Some(id) => id,

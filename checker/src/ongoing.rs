@@ -18,12 +18,12 @@ use std::collections::VecDeque;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::history::{Action, Event, EventKind, History, Key, Op, Outcome, ProcessId, ReadModeId, Value};
-use crate::ledger::written;
 use crate::sort::SortByInts;
+use crate::write_index::written;
 
 /// The retention limits.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Room {
+pub(crate) struct Capacity {
     /// The number of ops before a key's first changed op that are checked again.
     pub(crate) context: usize,
     /// The number of recent ops that are kept per key.
@@ -36,7 +36,7 @@ pub(crate) struct Room {
     pub(crate) idle_ns: u64,
 }
 
-const ROOM: Room = Room {
+const CAPACITY: Capacity = Capacity {
     context: 32,
     ops: 128,
     writes: 256,
@@ -47,7 +47,7 @@ const ROOM: Room = Room {
 /// The history so far. Its memory use depends on the number of active keys, not on the length of the history.
 #[derive(Debug)]
 pub struct Ongoing {
-    room: Room,
+    capacity: Capacity,
     keys: FxHashMap<Key, Chain>,
     /// The number of each process's pending op within its key.
     open: FxHashMap<ProcessId, u64>,
@@ -79,15 +79,15 @@ struct Chain {
 
 impl Default for Ongoing {
     fn default() -> Self {
-        Self::in_room(ROOM)
+        Self::with_capacity(CAPACITY)
     }
 }
 
 impl Ongoing {
     /// An empty history with these retention limits.
-    pub(crate) fn in_room(room: Room) -> Self {
+    pub(crate) fn with_capacity(capacity: Capacity) -> Self {
         Self {
-            room,
+            capacity,
             keys: FxHashMap::default(),
             open: FxHashMap::default(),
             changed: Vec::new(),
@@ -109,15 +109,15 @@ impl Ongoing {
             ..Chain::default()
         });
         chain.last_ns = now_ns;
-        let (outcome, answer) = match event.kind {
+        let (outcome, response) = match event.kind {
             EventKind::Invoke { read_mode, node } => {
                 self.open.insert(event.process, chain.next());
                 chain.ops.push_back(Op::invoked(event, now_ns, read_mode, node));
                 return;
             }
-            EventKind::Ok(answer) => (Outcome::Ok, answer),
-            EventKind::Fail(answer) => (Outcome::Fail, answer),
-            EventKind::Info(answer) => (Outcome::Info, answer),
+            EventKind::Ok(response) => (Outcome::Ok, response),
+            EventKind::Fail(response) => (Outcome::Fail, response),
+            EventKind::Info(response) => (Outcome::Info, response),
         };
         let Some(number) = self.open.remove(&event.process) else {
             return;
@@ -127,11 +127,11 @@ impl Ongoing {
         };
         op.outcome = outcome;
         op.completed_ns = Some(now_ns);
-        op.observed = answer.observed;
-        op.version = answer.version;
-        op.served_by = answer.served_by;
-        op.term = answer.term;
-        op.error = answer.error;
+        op.observed = response.observed;
+        op.version = response.version;
+        op.served_by = response.served_by;
+        op.term = response.term;
+        op.error = response.error;
         if let (Action::Read, Outcome::Ok, Some(mode)) = (op.action, outcome, op.read_mode) {
             let mode = usize::from(mode.0);
             self.ok_reads.resize(self.ok_reads.len().max(mode + 1), 0);
@@ -158,12 +158,12 @@ impl Ongoing {
         let mut ops = Vec::new();
         for key in std::mem::take(&mut self.changed) {
             if let Some(chain) = self.keys.get_mut(&key) {
-                chain.tell(&mut ops, self.room.context);
-                chain.forget(&self.room);
+                chain.collect_ops(&mut ops, self.capacity.context);
+                chain.forget(&self.capacity);
             }
         }
         ops.sort_by_ints(|op| op.invoked_ns);
-        if self.events >= self.room.events {
+        if self.events >= self.capacity.events {
             self.forget_idle_keys();
         }
         History {
@@ -174,7 +174,7 @@ impl Ongoing {
 
     fn forget_idle_keys(&mut self) {
         self.events = 0;
-        let since_ns = self.last_ns.saturating_sub(self.room.idle_ns);
+        let since_ns = self.last_ns.saturating_sub(self.capacity.idle_ns);
         let before = self.keys.len();
         self.keys
             .retain(|_, chain| chain.last_ns >= since_ns || !chain.ops.iter().all(has_ended));
@@ -197,9 +197,9 @@ impl Chain {
         self.ops.get_mut(at)
     }
 
-    /// Adds to `told` the ops since the first changed one, `context` ops before it, and the writes that these ops
+    /// Adds to `out` the ops since the first changed one, `context` ops before it, and the writes that these ops
     /// require.
-    fn tell(&mut self, told: &mut Vec<Op>, context: usize) {
+    fn collect_ops(&mut self, out: &mut Vec<Op>, context: usize) {
         let Some(changed) = self.changed.take() else {
             return;
         };
@@ -209,7 +209,7 @@ impl Chain {
         // Include the latest write even if no op has observed it, because later reads must not miss it.
         let newest = earlier().find(|op| op.outcome == Outcome::Ok && written(op).is_some());
         wrote.extend(newest.and_then(value));
-        told.extend(newest.map(as_write));
+        out.extend(newest.map(as_write));
         for op in self.ops.range(from..) {
             let seen = match (op.action, op.outcome) {
                 (Action::Cas { from, .. }, Outcome::Ok | Outcome::Info) => Some(from),
@@ -223,28 +223,28 @@ impl Chain {
                 match earlier().find(|write| value(write) == Some(seen)) {
                     // A failed write is omitted, because no op may observe its value.
                     Some(write) => {
-                        told.extend((write.outcome != Outcome::Fail).then(|| as_write(write)));
+                        out.extend((write.outcome != Outcome::Fail).then(|| as_write(write)));
                         wrote.insert(seen);
                     }
                     None if !self.has_forgotten => {}
                     None if op.action == Action::Read || op.outcome == Outcome::Fail => continue,
                     None => {
-                        told.push(as_write(op));
+                        out.push(as_write(op));
                         continue;
                     }
                 }
             }
-            told.push(op.clone());
+            out.push(op.clone());
         }
     }
 
-    fn forget(&mut self, room: &Room) {
-        while self.ops.len() > room.ops && self.ops.front().is_some_and(has_ended) {
+    fn forget(&mut self, capacity: &Capacity) {
+        while self.ops.len() > capacity.ops && self.ops.front().is_some_and(has_ended) {
             let op = self.ops.pop_front();
             self.before += 1;
             self.writes.extend(op.filter(|op| written(op).is_some()));
         }
-        while self.writes.len() > room.writes {
+        while self.writes.len() > capacity.writes {
             self.writes.pop_front();
             self.has_forgotten = true;
         }

@@ -52,8 +52,8 @@ pub fn register_orders(history: &History, options: &Options) -> Vec<ObjectOrders
     let deadline = options.time_limit.map(|limit| std::time::Instant::now() + limit);
     let of_key = |key: crate::lower::KeyOps| {
         let budget = Budget::new(deadline, options.memory_limit_bytes);
-        let found =
-            (budget.look()).and_then(|()| frontier::search(&Register, &register_ops(&key), &budget, true));
+        let found = (budget.check_deadline())
+            .and_then(|()| frontier::search(&Register, &register_ops(&key), &budget, true));
         let position = |tag: u32| key.ops[tag as usize].op;
         let order = |tags: Vec<u32>| {
             let order: Vec<u32> = tags.into_iter().map(position).collect();
@@ -63,12 +63,12 @@ pub fn register_orders(history: &History, options: &Options) -> Vec<ObjectOrders
             }
         };
         let (end, orders) = match found {
-            Ok(frontier::Answer::Linearizable(tags)) => (OrdersEnd::Linearizable, vec![order(tags)]),
-            Ok(frontier::Answer::Stuck(stuck)) => {
+            Ok(frontier::SearchResult::Linearizable(tags)) => (OrdersEnd::Linearizable, vec![order(tags)]),
+            Ok(frontier::SearchResult::Stuck(stuck)) => {
                 let orders = stuck.longest.into_iter().map(|(_, tags)| order(tags));
                 (OrdersEnd::Stuck(position(stuck.culprit)), orders.collect())
             }
-            Err(spent) => (OrdersEnd::Spent(spent), Vec::new()),
+            Err(exceeded) => (OrdersEnd::Spent(exceeded), Vec::new()),
         };
         ObjectOrders {
             object: Some(key.key.to_string()),
@@ -99,7 +99,7 @@ mod tests {
     use crate::history::{Action, History, Op, Outcome, Value};
     use crate::linearizable::{Options, check_linearizable};
     use crate::lower::split;
-    use crate::testing::generate::{Choices, Shape, linearizable, wild};
+    use crate::testing::generate::{Choices, Shape, arbitrary, linearizable};
     use crate::testing::{cases, coverage};
 
     /// The value that the op requires the register to hold, if any.
@@ -123,13 +123,13 @@ mod tests {
 
     #[test]
     fn orders_are_legal_and_as_long_as_they_must_be() {
-        let (mut whole, mut stuck) = (0, 0);
+        let (mut complete, mut stuck) = (0, 0);
         for round in 0..cases(4_000) {
             let mut choices = Choices::new(round);
             let shape = Shape::any(&mut choices);
             let history = match round % 2 {
                 0 => linearizable(&mut choices, shape),
-                _ => wild(&mut choices, shape),
+                _ => arbitrary(&mut choices, shape),
             };
             let report = check_linearizable(&history, &Options::default());
             let found = register_orders(&history, &Options::default());
@@ -147,7 +147,7 @@ mod tests {
                     OrdersEnd::Linearizable => {
                         assert_eq!(key.linearizable, Ok(true));
                         assert!(ops.ops.iter().all(|op| op.is_optional() || has(op.op)));
-                        whole += 1;
+                        complete += 1;
                     }
                     OrdersEnd::Stuck(culprit) => {
                         assert_eq!(key.linearizable, Ok(false));
@@ -161,13 +161,13 @@ mod tests {
                         assert!(found.orders.iter().all(|order| !order.order.contains(&culprit)));
                         stuck += 1;
                     }
-                    OrdersEnd::Spent(spent) => panic!("{spent}"),
+                    OrdersEnd::Spent(exceeded) => panic!("{exceeded}"),
                 }
             }
         }
         assert!(
-            whole > coverage(500) && stuck > coverage(300),
-            "{whole} whole, {stuck} stuck"
+            complete > coverage(500) && stuck > coverage(300),
+            "{complete} whole, {stuck} stuck"
         );
     }
 }

@@ -32,7 +32,7 @@ pub(crate) fn witness(key: &KeyOps, culprit: u32, budget: &Budget) -> Option<Wit
     let budget = budget.clone().of_bytes(MEMORY_BYTES);
     let mut window = WINDOW_MIN;
     while window * 4 < culprit as usize {
-        budget.look().ok()?;
+        budget.check_deadline().ok()?;
         let since = key.ops[culprit as usize - window].start;
         let mut part = Part::new(key, since, key.ops[culprit as usize].end);
         if part.is_stuck(&budget)? {
@@ -92,7 +92,7 @@ impl<'a> Part<'a> {
             ..*self.key
         };
         match by_frontier(&part.compact(), budget) {
-            Decision::GaveUp(_) => None,
+            Decision::Unknown(_) => None,
             decision => Some(matches!(decision, Decision::Culprit(_))),
         }
     }
@@ -104,7 +104,7 @@ impl<'a> Part<'a> {
             before = self.ops.len();
             let mut at = 0;
             while at < self.ops.len() {
-                if self.can_spare(at) {
+                if self.can_omit(at) {
                     let op = self.ops.remove(at);
                     match self.is_stuck(budget) {
                         Some(true) => continue,
@@ -118,12 +118,12 @@ impl<'a> Part<'a> {
     }
 
     /// Whether removing the op at this index preserves linearizability and keeps the counterexample understandable.
-    fn can_spare(&self, at: usize) -> bool {
-        let (_, spared) = self.ops[at];
-        if spared.effect.is_pure() {
+    fn can_omit(&self, at: usize) -> bool {
+        let (_, omitted) = self.ops[at];
+        if omitted.effect.is_pure() {
             return true;
         }
-        let Effect::Write(value) = spared.effect else {
+        let Effect::Write(value) = omitted.effect else {
             return false;
         };
         let observes = |op: &KeyOp| match op.effect {
@@ -135,9 +135,9 @@ impl<'a> Part<'a> {
             // No op observes its value.
             return true;
         };
-        let hides = |op: &KeyOp| op.effect.writes().is_some() && spared.end < op.start && op.end < first;
+        let hides = |op: &KeyOp| op.effect.writes().is_some() && omitted.end < op.start && op.end < first;
         // Keep one write of the value, so that the value does not appear to be a phantom.
-        let is_later = |op: &KeyOp| op.effect.writes() == Some(value) && op.start > spared.start;
+        let is_later = |op: &KeyOp| op.effect.writes() == Some(value) && op.start > omitted.start;
         let any = |is: &dyn Fn(&KeyOp) -> bool| self.ops.iter().any(|(_, op)| is(op));
         any(&hides) && any(&is_later)
     }
@@ -171,7 +171,7 @@ mod tests {
     use crate::wing_gong;
 
     #[test]
-    fn a_spent_budget_leaves_the_past_uncut() {
+    fn an_exhausted_budget_leaves_the_prefix_intact() {
         let mut ops: Vec<Op> = (0..1000).map(|at| write(at % 2, at as u64)).collect();
         ops.push(Op {
             action: Action::Read,
@@ -211,8 +211,8 @@ mod tests {
 
     /// The reduction preserves linearizability, so a violation in a part is also one in the whole history.
     #[test]
-    fn a_linearizable_history_can_spare_its_past() {
-        let (mut cut, mut spared) = (0_u64, 0_u64);
+    fn omitting_the_prefix_preserves_linearizability() {
+        let (mut cut, mut omitted) = (0_u64, 0_u64);
         for seed in 0..cases(5_000) {
             let mut choices = Choices::new(seed + (1 << 44));
             let shape = Shape {
@@ -231,8 +231,8 @@ mod tests {
                 .ops
                 .iter()
                 .filter(|op| op.start <= until && !op.effect.is_pure());
-            let stay = part.ops.iter().filter(|(_, op)| !op.effect.is_pure());
-            cut += u64::from(stay.count() < all.count());
+            let remaining = part.ops.iter().filter(|(_, op)| !op.effect.is_pure());
+            cut += u64::from(remaining.count() < all.count());
             loop {
                 let ops = KeyOps {
                     ops: part.ops.iter().map(|(_, op)| *op).collect(),
@@ -245,17 +245,17 @@ mod tests {
                     "seed {seed}, {since} to {until}: {ops:?}{}",
                     show(&history)
                 );
-                let may: Vec<usize> = (0..part.ops.len()).filter(|at| part.can_spare(*at)).collect();
+                let may: Vec<usize> = (0..part.ops.len()).filter(|at| part.can_omit(*at)).collect();
                 let Some(last) = may.len().checked_sub(1) else {
                     break;
                 };
                 part.ops.remove(may[choices.below(last as u64 + 1) as usize]);
-                spared += 1;
+                omitted += 1;
             }
         }
         assert!(
-            cut > cases(1_000) && spared > cases(5_000),
-            "{cut} cut, {spared} spared"
+            cut > cases(1_000) && omitted > cases(5_000),
+            "{cut} cut, {omitted} spared"
         );
     }
 }

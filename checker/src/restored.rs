@@ -106,12 +106,12 @@ fn part(key: &KeyOps, chosen: &[u32]) -> Option<(Witness, Vec<KeyOp>)> {
     let (mut positions, mut as_writes, mut ops) = (Vec::new(), Vec::new(), Vec::new());
     for (at, op) in (0..begun.len() as u32).zip(begun).rev() {
         let (is_chosen, written) = (chosen.contains(&at), op.effect.writes());
-        let wanted = if anchor.is_some_and(|anchor| op.end < anchor.start) {
+        let needed = if anchor.is_some_and(|anchor| op.end < anchor.start) {
             &unwritten
         } else {
             &seen
         };
-        if !is_chosen && Some(op) != anchor && !written.is_some_and(|value| wanted.contains(&value)) {
+        if !is_chosen && Some(op) != anchor && !written.is_some_and(|value| needed.contains(&value)) {
             continue;
         }
         if !op.is_optional() {

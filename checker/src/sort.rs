@@ -161,8 +161,8 @@ mod tests {
     fn agrees<K: IntKey>(key: impl Fn(&u64) -> K) {
         let mut random = ChaCha8Rng::seed_from_u64(1);
         for len in (0..40).chain([1_000]) {
-            let mut draw = |at: usize| [0, u64::MAX, random.next_u64(), random.next_u64()][at % 4];
-            let mut sorted: Vec<u64> = (0..len).map(&mut draw).collect();
+            let mut generate = |at: usize| [0, u64::MAX, random.next_u64(), random.next_u64()][at % 4];
+            let mut sorted: Vec<u64> = (0..len).map(&mut generate).collect();
             let mut expected = sorted.clone();
             expected.sort_by_key(&key);
             sorted.sort_by_ints(&key);

@@ -190,7 +190,7 @@ fn an_empty_file() {
 }
 
 #[test]
-fn bytes_that_are_no_text() {
+fn bytes_that_are_not_text() {
     for format in Format::ALL {
         let (text, first) = file(format, &[event(format, "invoke", 1, "read", None, 1)]);
         let mut bytes = text.into_bytes();
@@ -207,14 +207,14 @@ fn bytes_that_are_no_text() {
 }
 
 #[test]
-fn a_last_line_that_is_cut_off() {
+fn a_truncated_last_line() {
     for format in Format::ALL {
-        let whole = [
+        let full = [
             event(format, "invoke", 1, "read", None, 1),
             event(format, "ok", 1, "read", Some("null"), 2),
             event(format, "invoke", 2, "write", Some("4"), 3),
         ];
-        let (text, first) = file(format, &whole);
+        let (text, first) = file(format, &full);
         let end = text.rfind("write").expect("it is there");
         let read = read_bytes(&text.as_bytes()[..end + 2], format, "h").expect("what comes before is whole");
         let [Warning::CutOff { line, bytes }] = read.warnings[..] else {
@@ -227,14 +227,14 @@ fn a_last_line_that_is_cut_off() {
 
 /// A line of a log that was cut before it said that it is an event.
 #[test]
-fn a_log_that_is_cut_before_the_event() {
+fn a_log_truncated_before_the_event() {
     let text = event(Format::KnossosLog, "invoke", 1, "read", None, 1) + "INFO  jeps";
     let read = read_bytes(text.as_bytes(), Format::KnossosLog, "h").expect("the first line is whole");
     assert_eq!(read.warnings, [Warning::CutOff { line: 2, bytes: 10 }]);
 }
 
 #[test]
-fn numbers_beyond_all_bounds() {
+fn numbers_out_of_range() {
     for format in Format::ALL {
         let huge = "9".repeat(1000);
         let events = [

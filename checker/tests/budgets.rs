@@ -9,13 +9,13 @@ use splitbrain_checker::model::{BuiltIn, CallVerdict, CallsCounterexample, check
 
 const OPS: i64 = 4_000;
 
-fn call(number: u64, f: &str, argument: Datum, answer: Datum) -> Call {
+fn call(number: u64, f: &str, argument: Datum, result: Datum) -> Call {
     Call {
         process: Datum::Int(0),
         f: f.into(),
         key: None,
         argument,
-        answer: Some(answer),
+        answer: Some(result),
         outcome: Outcome::Ok,
         invoked_ns: 10 * number,
         completed_ns: Some(10 * number + 5),
@@ -28,7 +28,7 @@ fn calls(calls: impl Iterator<Item = (&'static str, Datum, Datum)>) -> Calls {
     let calls = (0..).zip(calls);
     Calls {
         calls: calls
-            .map(|(at, (f, argument, answer))| call(at, f, argument, answer))
+            .map(|(at, (f, argument, result))| call(at, f, argument, result))
             .collect(),
         ..Calls::default()
     }
@@ -67,7 +67,7 @@ fn counterexample(calls: &Calls, model: BuiltIn, options: &Options) -> CallsCoun
 }
 
 #[test]
-fn what_needs_no_search_keeps_to_the_limits_too() {
+fn checks_without_a_search_respect_the_limits() {
     let (no_time, no_memory) = (
         Options {
             time_limit: Some(Duration::ZERO),
@@ -85,14 +85,14 @@ fn what_needs_no_search_keeps_to_the_limits_too() {
         (BuiltIn::Queue, queue()),
         (BuiltIn::Set, long_set),
     ] {
-        let whole = check(&calls, model, &Options::default());
-        assert!(matches!(whole, CallVerdict::Valid(_)), "{model}: {whole:?}");
+        let full = check(&calls, model, &Options::default());
+        assert!(matches!(full, CallVerdict::Valid(_)), "{model}: {full:?}");
         let found = check(&calls, model, &no_time);
         assert!(
             matches!(
                 found,
                 CallVerdict::Unknown(Undecided {
-                    spent: Spent::Time,
+                    exceeded: Spent::Time,
                     ..
                 })
             ),
@@ -105,7 +105,7 @@ fn what_needs_no_search_keeps_to_the_limits_too() {
                 matches!(
                     found,
                     CallVerdict::Unknown(Undecided {
-                        spent: Spent::Memory,
+                        exceeded: Spent::Memory,
                         ..
                     })
                 ),
@@ -116,15 +116,15 @@ fn what_needs_no_search_keeps_to_the_limits_too() {
 }
 
 #[test]
-fn a_verdict_stands_when_there_is_no_time_to_shrink() {
-    let hurried = Options {
+fn the_verdict_is_kept_if_shrinking_times_out() {
+    let no_shrink_time = Options {
         shrink_time_limit: Duration::ZERO,
         ..Options::default()
     };
-    let found = counterexample(&set(OPS), BuiltIn::Set, &hurried);
+    let found = counterexample(&set(OPS), BuiltIn::Set, &no_shrink_time);
     assert!(!found.minimal && found.calls.len() > 100, "{found:?}");
-    let said = "(the counterexample was not shrunk further: the time limit expired)";
-    assert!(found.reason.ends_with(said), "{}", found.reason);
+    let message = "(the counterexample was not shrunk further: the time limit expired)";
+    assert!(found.reason.ends_with(message), "{}", found.reason);
     // The default limit would make the result depend on the speed of the build and the host.
     let unlimited = Options {
         shrink_time_limit: Duration::from_secs(3600),
@@ -149,11 +149,11 @@ fn a_long_queue_needs_no_time_to_be_explained() {
             .calls
             .push(call(at, "dequeue", Datum::Nil, Datum::Int(-value)));
     }
-    let hurried = Options {
+    let no_shrink_time = Options {
         shrink_time_limit: Duration::ZERO,
         ..Options::default()
     };
-    let found = counterexample(&queue, BuiltIn::FifoQueue, &hurried);
+    let found = counterexample(&queue, BuiltIn::FifoQueue, &no_shrink_time);
     let last = last as u32;
     assert!(
         found.minimal && found.verified && found.calls.len() < 5,

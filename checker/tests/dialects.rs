@@ -63,7 +63,7 @@ fn events_at_one_time_are_in_the_order_of_the_file() {
 }
 
 #[test]
-fn times_of_threads_that_overtook_each_other_do_not_count() {
+fn out_of_order_timestamps_are_ignored() {
     // By these the read would have begun before the write returned.
     let text = write_then_read("nil", [10, 2_000, 1_500, 3_000]);
     assert!(!holds(&text));
@@ -96,7 +96,7 @@ fn a_cas_that_failed_for_another_reason_compared_nothing() {
 
 /// Knossos writes into an invocation what came of it.
 #[test]
-fn a_read_that_is_invoked_with_its_answer_does_not_tell_of_keys() {
+fn a_read_invoked_with_its_result_does_not_imply_keys() {
     let event =
         |kind: &str, f: &str, value: &str| format!("{{:process 0 :type :{kind} :f :{f} :value {value}}}\n");
     let op = |f: &str, value: &str| event("invoke", f, value) + &event("ok", f, value);
@@ -112,7 +112,7 @@ fn a_read_that_is_invoked_with_its_answer_does_not_tell_of_keys() {
 }
 
 #[test]
-fn what_a_client_chose_to_write_is_told_by_the_completion() {
+fn the_completion_may_supply_the_written_value() {
     let text = "{:process 0 :type :invoke :f :write :value nil}\n{:process 0 :type :ok :f :write :value 5}\n\
                 {:process 0 :type :invoke :f :read :value nil}\n{:process 0 :type :ok :f :read :value 5}\n";
     assert!(holds(text));
@@ -138,7 +138,7 @@ fn transactions_of_elle_need_no_name_and_json_no_array() {
 }
 
 #[test]
-fn keys_are_told_without_any_read_where_the_ops_need_them() {
+fn keys_are_inferred_without_reads_if_the_ops_need_them() {
     let op = |f: &str, value: &str| {
         format!(
             "{{:process 0 :type :invoke :f {f} :value {value}}}\n{{:process 0 :type :ok :f {f} :value {value}}}\n"
@@ -162,11 +162,11 @@ fn keys_are_told_without_any_read_where_the_ops_need_them() {
 
 /// Knossos' registers hold 0 at first.
 #[test]
-fn a_history_that_only_needs_another_beginning_tells_which() {
+fn a_wrong_initial_value_gets_a_suggestion() {
     let op = |f: &str, value: &str| {
-        let asked = if f == "read" { "nil" } else { value };
+        let invoked = if f == "read" { "nil" } else { value };
         format!(
-            "{{:process 0 :type :invoke :f :{f} :value {asked}}}\n{{:process 0 :type :ok :f :{f} :value {value}}}\n"
+            "{{:process 0 :type :invoke :f :{f} :value {invoked}}}\n{{:process 0 :type :ok :f :{f} :value {value}}}\n"
         )
     };
     let txn = |read: &str, write: &str| {

@@ -90,21 +90,21 @@ fn parse(text: &str) -> History {
             open.insert(process, action);
         }
         let action = open[&process];
-        let mut answer = Answer::default();
+        let mut result = Answer::default();
         let kind = match kind {
             ":invoke" => EventKind::Invoke {
                 read_mode: None,
                 node: None,
             },
             ":ok" => {
-                answer.observed = (action == Action::Read).then(|| ints.first().copied().map(Value));
-                EventKind::Ok(answer)
+                result.observed = (action == Action::Read).then(|| ints.first().copied().map(Value));
+                EventKind::Ok(result)
             }
             ":fail" => {
-                answer.error = matches!(action, Action::Cas { .. }).then_some(22);
-                EventKind::Fail(answer)
+                result.error = matches!(action, Action::Cas { .. }).then_some(22);
+                EventKind::Fail(result)
             }
-            ":info" => EventKind::Info(answer),
+            ":info" => EventKind::Info(result),
             other => panic!("line {time_ns}: {other:?}"),
         };
         let event = Event {
@@ -244,12 +244,12 @@ fn formats_are_detected_and_models_agree(directory: &Path) -> usize {
     for row in listed(directory) {
         let [file, model, verdict] = row.each_ref().map(String::as_str);
         let read = read_file(&directory.join(file), None).expect("is a history");
-        let wanted = if model == "kv" {
+        let expected = if model == "kv" {
             Format::PorcupineKv
         } else {
             Format::KnossosLog
         };
-        assert_eq!(read.format, wanted, "{file}");
+        assert_eq!(read.format, expected, "{file}");
         let Content::Calls(calls) = read.content else {
             panic!("{file} holds calls");
         };

@@ -108,7 +108,7 @@ fn read_lines(lines: &[&str]) -> Result<Parsed, ReadError> {
 }
 
 #[test]
-fn what_is_written_is_read_back_whole() {
+fn a_history_round_trips() {
     let mut builder = HistoryBuilder::new(&header());
     for event in events() {
         builder.push(&event).expect("the events are in order");
@@ -139,30 +139,30 @@ fn lines_have_the_documented_shape() {
 }
 
 #[test]
-fn a_file_cut_anywhere_reads_up_to_its_last_whole_line() {
-    let whole = written();
+fn a_truncated_file_is_read_up_to_its_last_complete_line() {
+    let full = written();
     let header_end = HEADER.len();
-    for cut in header_end..whole.len() {
-        let parsed = read(&whole[..cut]).unwrap_or_else(|e| panic!("cut at {cut}: {e}"));
-        let whole_lines = whole[..cut]
+    for cut in header_end..full.len() {
+        let parsed = read(&full[..cut]).unwrap_or_else(|e| panic!("cut at {cut}: {e}"));
+        let complete_lines = full[..cut]
             .iter()
             .filter(|b| **b == b'\n')
             .count()
             .saturating_sub(1);
         // A last line that lacks nothing but its newline is whole as well.
-        let complete = whole[cut] == b'\n' && cut > header_end;
+        let complete = full[cut] == b'\n' && cut > header_end;
         let mut builder = HistoryBuilder::new(&header());
-        for event in &events()[..whole_lines + usize::from(complete)] {
+        for event in &events()[..complete_lines + usize::from(complete)] {
             builder.push(event).expect("the events are in order");
         }
         assert_eq!(parsed.history, builder.finish(), "cut at {cut}");
-        let cut_off = cut > header_end && whole[cut - 1] != b'\n' && !complete;
+        let cut_off = cut > header_end && full[cut - 1] != b'\n' && !complete;
         assert_eq!(parsed.warnings.len(), usize::from(cut_off), "cut at {cut}");
     }
 }
 
 #[test]
-fn a_cut_off_line_is_named_in_the_warning() {
+fn a_truncated_line_is_named_in_the_warning() {
     let mut text = written();
     let lines = events().len() as u64 + 1;
     text.extend_from_slice(b"{\"index\":12,");
@@ -177,8 +177,8 @@ fn a_cut_off_line_is_named_in_the_warning() {
 
 /// What editors add changes nothing.
 #[test]
-fn a_mark_before_the_text_and_blank_lines_after_it_are_passed_over() {
-    let whole = read(&written()).expect("it is whole").history;
+fn a_byte_order_mark_and_trailing_blank_lines_are_skipped() {
+    let full = read(&written()).expect("it is whole").history;
     for (before, after) in [
         ("\u{feff}", ""),
         ("\n\u{feff}", "\n\n"),
@@ -187,7 +187,7 @@ fn a_mark_before_the_text_and_blank_lines_after_it_are_passed_over() {
     ] {
         let text = [before.as_bytes(), &written(), after.as_bytes()].concat();
         let parsed = read(&text).unwrap_or_else(|error| panic!("{before:?}, {after:?}: {error}"));
-        assert_eq!((parsed.history, parsed.warnings), (whole.clone(), vec![]));
+        assert_eq!((parsed.history, parsed.warnings), (full.clone(), vec![]));
     }
 }
 
@@ -223,40 +223,40 @@ fn a_completion_may_leave_out_the_value_of_its_write() {
 }
 
 /// What is wrong, the line it is on, and words that the message must contain.
-fn broken(lines: &[&str], line: u64, words: &str) {
-    let error = read_lines(lines).map(|p| p.history).expect_err(words);
+fn assert_rejected(lines: &[&str], line: u64, fragment: &str) {
+    let error = read_lines(lines).map(|p| p.history).expect_err(fragment);
     let text = error.to_string();
     assert_eq!(error.line, line, "{text}");
     assert!(text.starts_with(&format!("h.jsonl:{line}: ")), "{text}");
-    assert!(text.contains(words), "{text:?} lacks {words:?}");
+    assert!(text.contains(fragment), "{text:?} lacks {fragment:?}");
 }
 
 const READ: &str = r#"{"time":5,"type":"invoke","process":0,"f":"read","key":1}"#;
 const READ_OK: &str = r#"{"time":6,"type":"ok","process":0,"f":"read","key":1,"value":3}"#;
 
 #[test]
-fn indices_have_no_holes_and_do_not_go_backward() {
+fn indices_are_contiguous_and_increasing() {
     let first = READ.replacen('{', "{\"index\":0,", 1);
     let second = |index: u64| READ_OK.replacen('{', &format!("{{\"index\":{index},"), 1);
     assert!(read_lines(&[&first, &second(1)]).is_ok());
     // A line may lack its index, and counts all the same.
     assert!(read_lines(&[READ, &second(1)]).is_ok());
     assert!(read_lines(&[&first, READ_OK]).is_ok());
-    broken(&[&first, &second(2)], 3, "index 2, but 1 events");
-    broken(&[READ, &second(0)], 3, "index 0, but 1 events");
-    broken(&[&second(1)], 2, "index 1, but 0 events");
+    assert_rejected(&[&first, &second(2)], 3, "index 2, but 1 events");
+    assert_rejected(&[READ, &second(0)], 3, "index 0, but 1 events");
+    assert_rejected(&[&second(1)], 2, "index 1, but 0 events");
 }
 
 #[test]
 fn errors_name_file_line_and_reason() {
-    broken(&[READ_OK], 2, "completes an op that it has not invoked");
-    broken(
+    assert_rejected(&[READ_OK], 2, "completes an op that it has not invoked");
+    assert_rejected(
         &[READ, READ_OK, READ_OK],
         4,
         "completes an op that it has not invoked",
     );
-    broken(&[READ, READ], 3, "still open");
-    broken(
+    assert_rejected(&[READ, READ], 3, "still open");
+    assert_rejected(
         &[
             READ,
             r#"{"time":4,"type":"ok","process":0,"f":"read","key":1,"value":3}"#,
@@ -264,12 +264,12 @@ fn errors_name_file_line_and_reason() {
         3,
         "time goes backward",
     );
-    broken(
+    assert_rejected(
         &[READ, r#"{"time":6,"type":"ok","process":0,"f":"read","key":1}"#],
         3,
         "without a value",
     );
-    broken(
+    assert_rejected(
         &[
             READ,
             r#"{"time":6,"type":"ok","process":0,"f":"read","key":1,"value":[1,2]}"#,
@@ -277,7 +277,7 @@ fn errors_name_file_line_and_reason() {
         3,
         "integer or null",
     );
-    broken(
+    assert_rejected(
         &[
             READ,
             r#"{"time":6,"type":"ok","process":0,"f":"read","key":2,"value":3}"#,
@@ -285,7 +285,7 @@ fn errors_name_file_line_and_reason() {
         3,
         "read of key 2",
     );
-    broken(
+    assert_rejected(
         &[
             READ,
             r#"{"time":6,"type":"ok","process":0,"f":"write","key":1,"value":3}"#,
@@ -293,7 +293,7 @@ fn errors_name_file_line_and_reason() {
         3,
         "write 3",
     );
-    broken(
+    assert_rejected(
         &[
             READ,
             r#"{"time":6,"type":"fail","process":0,"f":"read","key":1,"value":3}"#,
@@ -301,7 +301,7 @@ fn errors_name_file_line_and_reason() {
         3,
         "reports an observed value",
     );
-    broken(
+    assert_rejected(
         &[
             READ,
             r#"{"time":6,"type":"info","process":0,"f":"read","key":1}"#,
@@ -310,7 +310,7 @@ fn errors_name_file_line_and_reason() {
         4,
         "time goes backward",
     );
-    broken(
+    assert_rejected(
         &[
             READ,
             r#"{"time":6,"type":"info","process":0,"f":"read","key":1}"#,
@@ -319,52 +319,52 @@ fn errors_name_file_line_and_reason() {
         4,
         "retires the process",
     );
-    broken(
+    assert_rejected(
         &[r#"{"time":5,"type":"invoke","process":0,"f":"append","key":1}"#],
         2,
         "unknown variant `append`",
     );
-    broken(
+    assert_rejected(
         &[r#"{"time":5,"type":"invoke","process":0,"f":"write","key":1,"value":null}"#],
         2,
         "an integer",
     );
-    broken(
+    assert_rejected(
         &[r#"{"time":5,"type":"invoke","process":0,"f":"write","key":1,"value":"x"}"#],
         2,
         "expected null",
     );
-    broken(
+    assert_rejected(
         &[r#"{"time":5,"type":"invoke","process":0,"f":"cas","key":1,"value":3}"#],
         2,
         "[from, to]",
     );
-    broken(
+    assert_rejected(
         &[r#"{"time":5,"type":"invoke","process":0,"f":"cas","key":1,"value":[1,2,3]}"#],
         2,
         "[from, to]",
     );
-    broken(
+    assert_rejected(
         &[r#"{"time":5,"type":"invoke","process":0,"f":"read","key":1,"node":"n9"}"#],
         2,
         "node `n9`",
     );
-    broken(
+    assert_rejected(
         &[r#"{"time":5,"type":"invoke","process":0,"f":"read","key":1,"read_mode":"x"}"#],
         2,
         "read mode `x`",
     );
-    broken(
+    assert_rejected(
         &[r#"{"time":-5,"type":"invoke","process":0,"f":"read","key":1}"#],
         2,
         "not an event",
     );
 
-    broken(&[READ, "{\"time\":6,\"ty", READ_OK], 3, "not an event");
+    assert_rejected(&[READ, "{\"time\":6,\"ty", READ_OK], 3, "not an event");
 }
 
 #[test]
-fn a_file_that_is_no_history_is_refused() {
+fn a_file_that_is_not_a_history_is_rejected() {
     let problem = |text: &[u8]| read(text).map(|p| p.history).expect_err("no history").problem;
     assert!(matches!(problem(b""), Problem::Empty));
     assert!(matches!(problem(b"hello\n"), Problem::Header(_)));
@@ -403,12 +403,12 @@ fn the_writer_refuses_ids_that_the_header_does_not_name() {
 
 #[test]
 fn a_file_with_random_damage_is_read_or_refused_by_line() {
-    let whole = written();
+    let full = written();
     let mut rng = ChaCha8Rng::seed_from_u64(7);
     let mut below = |n: usize| (rng.next_u64() % n as u64) as usize;
     let (mut refused, mut used) = (0, 0);
     for _ in 0..20_000 {
-        let mut text = whole.clone();
+        let mut text = full.clone();
         for _ in 0..=below(3) {
             let at = below(text.len());
             match below(4) {

@@ -12,9 +12,9 @@ fn edn(ops: &str) -> String {
         let [process, time, call] = op.trim().splitn(3, ' ').collect::<Vec<_>>()[..] else {
             panic!("{op}");
         };
-        let (call, answer) = call
+        let (call, result) = call
             .split_once(" -> ")
-            .map_or((call, None), |(call, answer)| (call, Some(answer)));
+            .map_or((call, None), |(call, result)| (call, Some(result)));
         let (f, argument) = call.split_once(' ').unwrap_or((call, "nil"));
         let (from, to) = time.split_once(['-', '!']).expect("a time");
         let mut event = |kind: &str, time: &str, value: &str| {
@@ -27,7 +27,7 @@ fn edn(ops: &str) -> String {
         match to {
             "" => {}
             to if time.contains('!') => event("fail", to, argument),
-            to => event("ok", to, answer.unwrap_or(argument)),
+            to => event("ok", to, result.unwrap_or(argument)),
         }
     }
     events.sort_by_key(|(ms, _)| *ms);
@@ -52,9 +52,9 @@ fn reason(model: BuiltIn, ops: &str) -> String {
 }
 
 #[test]
-fn reasons_name_what_is_wrong() {
+fn reasons_describe_the_violation() {
     use BuiltIn::*;
-    let told = [
+    let returned = [
         (
             Set,
             "0 0-1 add 1; 0 2-3 add 2; 1 4-5 read -> #{1}",
@@ -286,7 +286,7 @@ fn reasons_name_what_is_wrong() {
         ),
     ];
     let mut wrong = Vec::new();
-    for (model, ops, expected) in told {
+    for (model, ops, expected) in returned {
         let found = reason(model, ops);
         if found != expected {
             wrong.push(format!("{model}: {ops}\n    {found}"));
@@ -363,9 +363,9 @@ fn a_drain_keeps_its_order_unless_other_ops_overlap_it() {
 
 #[test]
 fn drains_without_timestamps_keep_their_order() {
-    let op = |f: &str, asked: &str, result: &str| {
+    let op = |f: &str, invoked: &str, result: &str| {
         format!(
-            "{{:process 0 :type :invoke :f :{f} :value {asked}}} {{:process 0 :type :ok :f :{f} :value {result}}}\n"
+            "{{:process 0 :type :invoke :f :{f} :value {invoked}}} {{:process 0 :type :ok :f :{f} :value {result}}}\n"
         )
     };
     let round = |[a, b]: [&str; 2], drained| {

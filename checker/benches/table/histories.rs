@@ -171,18 +171,18 @@ pub(crate) fn written(history: &History) -> Vec<u8> {
 }
 
 /// A call: its function, key, argument and answer.
-type Asked = (&'static str, Option<Datum>, Datum, Datum);
+type CallSpec = (&'static str, Option<Datum>, Datum, Datum);
 
 /// Calls of one object by some clients that are under way all at once, each of which takes effect as it is invoked.
-fn calls(ops: u64, clients: u64, mut call: impl FnMut(u64) -> Asked) -> Calls {
+fn calls(ops: u64, clients: u64, mut call: impl FnMut(u64) -> CallSpec) -> Calls {
     let calls = (0..ops).map(|number| {
-        let (f, key, argument, answer) = call(number);
+        let (f, key, argument, result) = call(number);
         Call {
             process: Datum::Int((number % clients) as i64),
             f: f.into(),
             key,
             argument,
-            answer: Some(answer),
+            answer: Some(result),
             outcome: Outcome::Ok,
             invoked_ns: 10 * number,
             completed_ns: Some(10 * (number + clients) - 5),

@@ -109,7 +109,7 @@ fn verdict_name(holds: Option<bool>) -> String {
 /// The row of a history of registers: the verdict, and where there is one the time of its explanation.
 fn registers_row(name: &str, history: &History) -> Row {
     let (check, keys) = best(|| decide_linearizable(history, &options()));
-    let is = |wanted| keys.iter().any(|key| key.linearizable == wanted);
+    let is = |expected| keys.iter().any(|key| key.linearizable == expected);
     let holds = match (is(Ok(false)), keys.iter().all(|key| key.linearizable == Ok(true))) {
         (true, _) => Some(false),
         (false, true) => Some(true),
@@ -118,9 +118,9 @@ fn registers_row(name: &str, history: &History) -> Row {
     let mut verdict = verdict_name(holds);
     let mut explain = None;
     if holds == Some(false) {
-        let (whole, report) = best(|| check_linearizable(history, &options()));
+        let (total, report) = best(|| check_linearizable(history, &options()));
         let counterexample = report.verdict.counterexample().expect("it is not linearizable");
-        explain = Some(whole.saturating_sub(check));
+        explain = Some(total.saturating_sub(check));
         verdict = format!("{verdict}, by {} ops", counterexample.ops.len());
     }
     Row {
@@ -140,8 +140,8 @@ fn calls_row(name: &str, calls: &Calls, model: BuiltIn) -> Row {
             .ok()
     });
     let explain = (holds == Some(false)).then(|| {
-        let (whole, _) = best(|| check_calls(calls, model, &options()));
-        whole.saturating_sub(check)
+        let (total, _) = best(|| check_calls(calls, model, &options()));
+        total.saturating_sub(check)
     });
     Row {
         name: name.to_owned(),
@@ -154,15 +154,15 @@ fn calls_row(name: &str, calls: &Calls, model: BuiltIn) -> Row {
 }
 
 fn recorded() {
-    let Some(folder) = std::env::var_os("SPLITBRAIN_HISTORIES").map(PathBuf::from) else {
+    let Some(dir) = std::env::var_os("SPLITBRAIN_HISTORIES").map(PathBuf::from) else {
         println!(
             "| (the histories of others are left out: SPLITBRAIN_HISTORIES does not name their folder) |"
         );
         return;
     };
-    let expected = std::fs::read_to_string(folder.join("expected.tsv")).expect("the folder has expected.tsv");
+    let expected = std::fs::read_to_string(dir.join("expected.tsv")).expect("the folder has expected.tsv");
     let rows: Vec<Row> = (expected.lines().skip(1))
-        .filter_map(|line| recorded_row(&folder, line))
+        .filter_map(|line| recorded_row(&dir, line))
         .collect();
     let is_etcd = |row: &&Row| row.name.starts_with("etcd");
     for (name, valid) in [("valid", Some(true)), ("invalid", Some(false)), ("all", None)] {
@@ -192,11 +192,11 @@ fn recorded() {
 }
 
 /// A file and what is known of it: its name, model, verdict, and the time that Porcupine took.
-fn recorded_row(folder: &Path, line: &str) -> Option<Row> {
+fn recorded_row(dir: &Path, line: &str) -> Option<Row> {
     let [file, model, verdict, porcupine_ns] = line.split('\t').collect::<Vec<_>>()[..] else {
         return None;
     };
-    let (parse, read) = best(|| read_file(&folder.join(file), None).expect("is a history"));
+    let (parse, read) = best(|| read_file(&dir.join(file), None).expect("is a history"));
     let Content::Calls(calls) = read.content else {
         panic!("{file} holds calls");
     };

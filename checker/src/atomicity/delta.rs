@@ -9,22 +9,22 @@ use crate::zones;
 /// The minimum Δ of a key.
 pub(super) fn least(key: &Key<'_>) -> DeltaAtomicity {
     match zones::check(key.ops) {
-        zones::Answer::NotApplicable => return DeltaAtomicity::Unjudged,
-        zones::Answer::Linearizable => return DeltaAtomicity::Least(0),
-        zones::Answer::Violations(_) => {}
+        zones::ZoneResult::NotApplicable => return DeltaAtomicity::Unjudged,
+        zones::ZoneResult::Linearizable => return DeltaAtomicity::Least(0),
+        zones::ZoneResult::Violations(_) => {}
     }
     // If any Δ suffices, the latest start time does, because every read then begins before all other
     // operations.
-    let (mut broken, mut enough) = (0, key.ops.ops.iter().map(|op| op.start).max().unwrap_or(0));
+    let (mut too_small, mut enough) = (0, key.ops.ops.iter().map(|op| op.start).max().unwrap_or(0));
     if !is_atomic(key, enough) {
         return DeltaAtomicity::Never;
     }
-    while broken + 1 < enough {
-        let middle = broken + (enough - broken) / 2;
+    while too_small + 1 < enough {
+        let middle = too_small + (enough - too_small) / 2;
         if is_atomic(key, middle) {
             enough = middle;
         } else {
-            broken = middle;
+            too_small = middle;
         }
     }
     DeltaAtomicity::Least(enough)
@@ -43,5 +43,5 @@ fn is_atomic(key: &Key<'_>, delta: u64) -> bool {
     let mut ops: Vec<KeyOp> = key.ops.ops.iter().zip(&key.stale).map(shift).collect();
     ops.sort_by_ints(|op| op.start);
     let shifted = KeyOps { ops, ..*key.ops };
-    matches!(zones::check(&shifted), zones::Answer::Linearizable)
+    matches!(zones::check(&shifted), zones::ZoneResult::Linearizable)
 }

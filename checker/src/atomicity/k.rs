@@ -9,9 +9,9 @@ use super::order::{by_zones, least_k};
 use super::window::is_k_atomic;
 use super::{KAtomicity, Key};
 use crate::budget::Budget;
-use crate::ledger::Ledger;
 use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 use crate::staleness::versions_behind_max;
+use crate::write_index::WriteIndex;
 use crate::zones;
 
 /// The largest k that is searched. A window of k values can have any order of its concurrent writes.
@@ -21,19 +21,19 @@ const SEARCH_TIME: Duration = Duration::from_millis(500);
 const SEARCH_MEMORY_BYTES: usize = 32 << 20;
 
 /// The bounds on the minimum k of a key.
-pub(super) fn bounds(key: &Key<'_>, ledger: &Ledger<'_>) -> KAtomicity {
+pub(super) fn bounds(key: &Key<'_>, write_index: &WriteIndex<'_>) -> KAtomicity {
     match zones::check(key.ops) {
-        zones::Answer::NotApplicable => return KAtomicity::Unjudged,
-        zones::Answer::Linearizable => return KAtomicity::Least(1),
-        zones::Answer::Violations(_) => {}
+        zones::ZoneResult::NotApplicable => return KAtomicity::Unjudged,
+        zones::ZoneResult::Linearizable => return KAtomicity::Least(1),
+        zones::ZoneResult::Violations(_) => {}
     }
     if !is_atomic_but_for_reads(key) {
         return KAtomicity::Never;
     }
     let needed = needed(key.ops);
     let positions: Vec<u32> = key.ops.ops.iter().map(|op| op.op).collect();
-    let at_least = 2.max(1 + versions_behind_max(ledger, &positions));
-    let at_most = (by_version(key, &needed, ledger).into_iter())
+    let at_least = 2.max(1 + versions_behind_max(write_index, &positions));
+    let at_most = (by_version(key, &needed, write_index).into_iter())
         .chain(by_zones(key, &needed))
         .filter_map(|order| least_k(key, &order))
         .min();
@@ -95,7 +95,7 @@ fn is_atomic_but_for_reads(key: &Key<'_>) -> bool {
         Effect::Read(value) => starts[value as usize] <= op.end,
         _ => true,
     };
-    key.ops.ops.iter().all(reads_back) && matches!(zones::check(&present), zones::Answer::Linearizable)
+    key.ops.ops.iter().all(reads_back) && matches!(zones::check(&present), zones::ZoneResult::Linearizable)
 }
 
 /// The updates that certainly took effect: they completed, or their value was observed, possibly by a cas that took
@@ -124,8 +124,8 @@ fn needed(key: &KeyOps) -> Vec<u32> {
 }
 
 /// The updates in version order, if all versions are known.
-fn by_version(key: &Key<'_>, needed: &[u32], ledger: &Ledger<'_>) -> Option<Vec<u32>> {
-    let version = |at: &u32| ledger.version(ledger.op(key.ops.ops[*at as usize].op));
+fn by_version(key: &Key<'_>, needed: &[u32], write_index: &WriteIndex<'_>) -> Option<Vec<u32>> {
+    let version = |at: &u32| write_index.version(write_index.op(key.ops.ops[*at as usize].op));
     let mut order: Vec<(u64, u32)> = needed
         .iter()
         .map(|at| version(at).map(|version| (version, *at)))

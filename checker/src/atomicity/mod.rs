@@ -22,9 +22,9 @@ use std::time::Instant;
 use rayon::prelude::*;
 
 use crate::history::{Action, History};
-use crate::ledger::Ledger;
 use crate::linearizable::Options;
 use crate::lower::{KeyOps, split};
+use crate::write_index::WriteIndex;
 
 /// The minimum Δ over all keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +71,7 @@ pub struct Atomicity {
 #[must_use]
 pub fn atomicity(history: &History, options: &Options) -> Atomicity {
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
-    let ledger = Ledger::new(history);
+    let write_index = WriteIndex::new(history);
     let keys = split(history);
     let keys: Vec<(Key<'_>, DeltaAtomicity, KAtomicity)> = keys
         .par_iter()
@@ -79,7 +79,7 @@ pub fn atomicity(history: &History, options: &Options) -> Atomicity {
             let is_read = |position: u32| history.ops[position as usize].action == Action::Read;
             let stale = ops.ops.iter().map(|op| is_read(op.op)).collect();
             let key = Key { ops, stale };
-            let (delta, k) = (delta::least(&key), k::bounds(&key, &ledger));
+            let (delta, k) = (delta::least(&key), k::bounds(&key, &write_index));
             (key, delta, k)
         })
         .collect();

@@ -85,18 +85,18 @@ pub(super) fn by_zones(key: &Key<'_>, updates: &[u32]) -> Vec<Vec<u32>> {
         .map(|c| (c.finish, c.start))
         .collect();
     forward.sort_unstable();
-    let around = |moment: u64| {
-        let before = forward.partition_point(|(finish, _)| *finish < moment);
+    let around = |time: u64| {
+        let before = forward.partition_point(|(finish, _)| *finish < time);
         before
             .checked_sub(1)
             .map(|last| forward[last])
-            .filter(|(_, start)| moment < *start)
+            .filter(|(_, start)| time < *start)
     };
-    let order = |moment: &dyn Fn(&Chain) -> u64| {
+    let order = |time: &dyn Fn(&Chain) -> u64| {
         let mut order: Vec<(u64, bool, &Chain)> = chains
             .iter()
             .map(|c| {
-                let at = if c.is_forward() { c.finish } else { moment(c) };
+                let at = if c.is_forward() { c.finish } else { time(c) };
                 (at, c.is_forward(), c)
             })
             .collect();

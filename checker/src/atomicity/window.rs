@@ -101,6 +101,6 @@ pub(super) fn is_k_atomic(key: &Key<'_>, k: usize, budget: &Budget) -> Result<bo
         k,
         windows: RefCell::default(),
     };
-    let answer = frontier::search(&model, &ops, budget, false)?;
-    Ok(matches!(answer, frontier::Answer::Linearizable(_)))
+    let result = frontier::search(&model, &ops, budget, false)?;
+    Ok(matches!(result, frontier::SearchResult::Linearizable(_)))
 }

@@ -187,7 +187,7 @@ mod tests {
     use super::Datum;
 
     #[test]
-    fn the_order_of_the_entries_makes_no_other_map() {
+    fn map_equality_ignores_entry_order() {
         let entry = |key: &str, value| (Datum::string(key), Datum::Int(value));
         let one = Datum::map(vec![entry("a", 1), entry("b", 2)]);
         assert_eq!(one, Datum::map(vec![entry("b", 2), entry("a", 1)]));

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn what_clojure_calls_equal_is_equal() {
+    fn equality_matches_clojure() {
         let hash = RandomState::new();
         for (a, b) in [
             ("(1 2)", "[1 2]"),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_is_not_equal() {
+    fn different_values_are_not_equal() {
         let values = [
             "1",
             "1.0",

@@ -5,10 +5,10 @@ use super::Datum;
 /// Collections up to this length are shown in full.
 const ELEMENTS_SHOWN: usize = 6;
 
-/// Formats a value. A long collection is reduced to the `telling` elements and the last one, with `…` for the rest:
+/// Formats a value. A long collection is reduced to the `relevant` elements and the last one, with `…` for the rest:
 /// `[… 17 … 42]`.
 #[must_use]
-pub fn excerpt(value: &Datum, telling: &[&Datum]) -> String {
+pub fn excerpt(value: &Datum, relevant: &[&Datum]) -> String {
     let (open, close) = match value {
         Datum::List(_) => ("(", ")"),
         Datum::Set(_) => ("#{", "}"),
@@ -21,7 +21,7 @@ pub fn excerpt(value: &Datum, telling: &[&Datum]) -> String {
     let mut words: Vec<String> = Vec::new();
     let mut is_gap = false;
     for (left, element) in (0..elements.len()).rev().zip(&elements) {
-        if left == 0 || telling.contains(element) {
+        if left == 0 || relevant.contains(element) {
             words.push(element.to_string());
             is_gap = false;
         } else if !is_gap {
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_a_long_list_what_tells_is_left() {
+    fn an_excerpt_keeps_the_relevant_elements() {
         let list = |length: i64| Datum::Vector((1..=length).map(Datum::Int).collect());
         let [second, third, absent] = [2, 3, 99].map(Datum::Int);
         assert_eq!(excerpt(&list(3), &[]), "[1 2 3]");

@@ -15,22 +15,22 @@ pub(super) fn nanoseconds(text: &str) -> Option<i128> {
         (':', &mut minute),
         (':', &mut second),
     ];
-    let mut is_whole = true;
+    let mut is_complete = true;
     for (before, field) in finer {
-        is_whole = is_whole && rest.take(before);
-        if is_whole {
+        is_complete = is_complete && rest.take(before);
+        if is_complete {
             *field = rest.digits(2)?;
         }
     }
-    if is_whole && rest.take('.') {
+    if is_complete && rest.take('.') {
         fraction = rest.fraction()?;
     }
     let offset_minutes = rest.offset()?;
-    let is_moment = hour < 24
+    let is_valid_time = hour < 24
         && minute < 60
         // Allow a leap second at the end of an hour.
         && second < if minute == 59 { 61 } else { 60 };
-    if !rest.0.is_empty() || !is_moment {
+    if !rest.0.is_empty() || !is_valid_time {
         return None;
     }
     let date = NaiveDate::from_ymd_opt(year as i32, month as u32, day as u32)?;

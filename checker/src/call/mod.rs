@@ -134,10 +134,10 @@ impl Call {
 impl fmt::Display for Call {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.f)?;
-        if let ("txn", Outcome::Ok, Some(whole)) = (&*self.f, self.outcome, &self.answer)
-            && *whole != Datum::Nil
+        if let ("txn", Outcome::Ok, Some(result)) = (&*self.f, self.outcome, &self.answer)
+            && *result != Datum::Nil
         {
-            return write!(f, " {whole}");
+            return write!(f, " {result}");
         }
         if let Some(key) = &self.key {
             write!(f, " {key}")?;
@@ -148,14 +148,14 @@ impl fmt::Display for Call {
         match (self.outcome, &self.answer) {
             (Outcome::Fail, _) => f.write_str(" failed"),
             (Outcome::Ok, Some(answer)) if *answer != self.argument => write!(f, " -> {answer}"),
-            (Outcome::Ok, Some(Datum::Nil)) if !is_told_nothing(&self.f) => f.write_str(" -> nil"),
+            (Outcome::Ok, Some(Datum::Nil)) if !has_no_result(&self.f) => f.write_str(" -> nil"),
             _ => Ok(()),
         }
     }
 }
 
 /// Whether nil means that this function returned no result, rather than a result of nil.
-fn is_told_nothing(f: &str) -> bool {
+fn has_no_result(f: &str) -> bool {
     let functions = [
         "acquire",
         "lock",

@@ -188,7 +188,7 @@ mod tests {
     use super::{DIGITS_MAX, number};
 
     #[test]
-    fn what_takes_long_to_turn_into_another_base_is_refused() {
+    fn expensive_base_conversions_are_rejected() {
         let digits = "7".repeat(DIGITS_MAX);
         for word in [
             format!("0x{digits}"),

@@ -134,8 +134,8 @@ impl CallsBuilder {
     /// each action. Any other named process that logs only `:info` counts as one too. A process with an invocation or
     /// another completion is a client.
     fn is_of_injector(&self, process: &Process, outcome: Option<Outcome>) -> bool {
-        let says_info = || outcome == Some(Outcome::Info) && !self.named_clients.contains(process);
-        (process.as_name()).is_some_and(|name| name == NEMESIS || says_info())
+        let is_info = || outcome == Some(Outcome::Info) && !self.named_clients.contains(process);
+        (process.as_name()).is_some_and(|name| name == NEMESIS || is_info())
     }
 
     /// The calls so far.

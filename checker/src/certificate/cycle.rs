@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use super::register::{RegisterOps, Says};
+use super::register::{Constraints, RegisterOps};
 use super::{Cycle, Happened, Refusal, Relation, Step};
 use crate::history::Value;
 use crate::model::TimedOp;
@@ -43,13 +43,13 @@ impl<'a> Facts<'a> {
         Ok(facts)
     }
 
-    fn op(&self, index: u32) -> Result<(usize, &'a TimedOp<Says>), Refusal> {
+    fn op(&self, index: u32) -> Result<(usize, &'a TimedOp<Constraints>), Refusal> {
         let place = self.register.place(index).ok_or(Refusal::NoSuchOp(index))?;
         Ok((place, &self.register.ops[place]))
     }
 
     /// An operation that is in every linearization, with its position.
-    pub(super) fn happened(&self, index: u32) -> Result<(usize, &'a TimedOp<Says>), Refusal> {
+    pub(super) fn happened(&self, index: u32) -> Result<(usize, &'a TimedOp<Constraints>), Refusal> {
         let found = self.op(index)?;
         match self.happened[found.0] {
             true => Ok(found),
@@ -59,9 +59,12 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// The only op that may have written what `says` saw.
-    fn writer_of_seen(&self, says: &Says) -> Option<usize> {
-        self.only_writers.get(&says.saw.flatten()?).copied().flatten()
+    /// The only op that may have written what `constraints` saw.
+    fn writer_of_seen(&self, constraints: &Constraints) -> Option<usize> {
+        self.only_writers
+            .get(&constraints.saw.flatten()?)
+            .copied()
+            .flatten()
     }
 
     /// Whether `step` follows by its rule. `premise` holds the positions of the first and last operation of its

@@ -22,12 +22,12 @@ pub enum NoCertificate {
     #[error("the values alone are linearizable, and a witness cannot include versions")]
     ByVersions,
     /// The search for an order reached a limit.
-    #[error("{spent} while searching for an order of the ops on key {key}")]
+    #[error("{exceeded} while searching for an order of the ops on key {key}")]
     Spent {
         /// The key.
         key: Key,
         /// The limit.
-        spent: Spent,
+        exceeded: Spent,
     },
     /// The search found no order for a valid verdict, which is a bug in this crate.
     #[error(
@@ -90,9 +90,12 @@ fn order(key: &KeyOps, budget: &Budget) -> Result<Vec<u32>, NoCertificate> {
         return Ok(order);
     }
     match frontier::search(&Register, &register_ops(key), budget, true) {
-        Ok(frontier::Answer::Linearizable(order)) => Ok(order),
-        Ok(frontier::Answer::Stuck(_)) => Err(NoCertificate::Disagreement { key: key.key }),
-        Err(spent) => Err(NoCertificate::Spent { key: key.key, spent }),
+        Ok(frontier::SearchResult::Linearizable(order)) => Ok(order),
+        Ok(frontier::SearchResult::Stuck(_)) => Err(NoCertificate::Disagreement { key: key.key }),
+        Err(exceeded) => Err(NoCertificate::Spent {
+            key: key.key,
+            exceeded,
+        }),
     }
 }
 

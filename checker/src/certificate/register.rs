@@ -11,7 +11,7 @@ const PRECONDITION_FAILED: u16 = 22;
 
 /// The constraints and effect of an operation in a linearization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Says {
+pub(super) struct Constraints {
     /// The register held this before it. The inner `None` is nil.
     pub(super) saw: Option<Option<Value>>,
     /// The register did not hold this before it.
@@ -20,7 +20,7 @@ pub(super) struct Says {
     pub(super) writes: Option<Value>,
 }
 
-impl Says {
+impl Constraints {
     /// Returns `None` if the operation has no constraint and no effect.
     fn of(op: &Op) -> Option<Self> {
         let nothing = Self {
@@ -29,7 +29,7 @@ impl Says {
             writes: None,
         };
         let may_have_happened = op.outcome != Outcome::Fail;
-        let says = match op.action {
+        let constraints = match op.action {
             Action::Read if op.outcome == Outcome::Ok => Self {
                 saw: Some(op.observed?),
                 ..nothing
@@ -54,7 +54,7 @@ impl Says {
             }
             Action::Cas { .. } => return None,
         };
-        (end(op).is_some() || says.writes.is_some()).then_some(says)
+        (end(op).is_some() || constraints.writes.is_some()).then_some(constraints)
     }
 
     /// Whether no register can respond this way.
@@ -73,20 +73,20 @@ pub(super) struct Register;
 
 impl Model for Register {
     type State = Option<Value>;
-    type Op = Says;
+    type Op = Constraints;
 
     fn initial(&self) -> Option<Value> {
         None
     }
 
-    fn step(&self, held: &Option<Value>, op: &Says) -> Vec<Option<Value>> {
+    fn step(&self, held: &Option<Value>, op: &Constraints) -> Vec<Option<Value>> {
         if op.saw.is_some_and(|seen| seen != *held) || op.saw_not.is_some_and(|not| *held == Some(not)) {
             return vec![];
         }
         vec![op.writes.or(*held)]
     }
 
-    fn is_pure(&self, op: &Says) -> bool {
+    fn is_pure(&self, op: &Constraints) -> bool {
         op.writes.is_none()
     }
 }
@@ -94,7 +94,7 @@ impl Model for Register {
 /// The relevant operations on one register, in history order.
 #[derive(Default)]
 pub(super) struct RegisterOps {
-    pub(super) ops: Vec<TimedOp<Says>>,
+    pub(super) ops: Vec<TimedOp<Constraints>>,
     /// Their indices in the recorded history, ascending.
     pub(super) indices: Vec<u32>,
     /// Their processes.
@@ -107,10 +107,12 @@ impl RegisterOps {
         let mut registers: BTreeMap<Key, Self> = BTreeMap::new();
         for (position, op) in history.ops.iter().enumerate() {
             let register = registers.entry(op.key).or_default();
-            let Some(says) = Says::of(op) else { continue };
+            let Some(constraints) = Constraints::of(op) else {
+                continue;
+            };
             let (start_ns, end_ns) = sane_interval(op.invoked_ns, end(op));
             register.ops.push(TimedOp {
-                op: says,
+                op: constraints,
                 start_ns,
                 end_ns,
             });

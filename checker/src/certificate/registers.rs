@@ -1,7 +1,7 @@
 //! The validator of register certificates. [`super`] has the arguments that justify it.
 
 use super::cycle::{self, Facts};
-use super::register::{Register, RegisterOps, Says};
+use super::register::{Constraints, Register, RegisterOps};
 use super::sub_history::{Kept, refute};
 use super::{Certificate, Counted, Linearization, Proof, Refusal};
 use crate::counterexample::Weakening;
@@ -71,19 +71,19 @@ fn verify_proof(register: &RegisterOps, proof: &Proof) -> Result<(), Refusal> {
 }
 
 /// Rule 6: for each `seen` value, and last for all others, the time before which completed writes of it are hidden.
-fn hidden_before(register: &RegisterOps, kept: &[Kept<Says>], seen: &[Value]) -> Vec<u64> {
-    let start = |k: &Kept<Says>| register.ops[k.place].start_ns;
+fn hidden_before(register: &RegisterOps, kept: &[Kept<Constraints>], seen: &[Value]) -> Vec<u64> {
+    let start = |k: &Kept<Constraints>| register.ops[k.place].start_ns;
     let anchors = kept.iter().filter(|k| k.op.writes.is_some() && !k.pending);
     let anchors: Vec<(u64, u64)> = anchors
         .filter_map(|k| Some((start(k), register.ops[k.place].end_ns?)))
         .collect();
-    let asks = |k: &&Kept<Says>, value: Option<Value>| {
-        let says_only_not = k.op.saw_not.is_some() && k.op.saw.is_none();
-        says_only_not || value.is_some() && k.op.saw.flatten() == value
+    let depends_on = |k: &&Kept<Constraints>, value: Option<Value>| {
+        let only_excludes = k.op.saw_not.is_some() && k.op.saw.is_none();
+        only_excludes || value.is_some() && k.op.saw.flatten() == value
     };
     let values = seen.iter().copied().map(Some).chain([None]);
     let before = values.map(|value| {
-        let first = kept.iter().filter(|k| asks(k, value)).map(start).min();
+        let first = kept.iter().filter(|k| depends_on(k, value)).map(start).min();
         let in_time = anchors
             .iter()
             .filter(|(_, end)| first.is_none_or(|first| *end < first));
@@ -94,23 +94,27 @@ fn hidden_before(register: &RegisterOps, kept: &[Kept<Says>], seen: &[Value]) ->
 
 /// Rules 1 to 4 and 6 of [`super`].
 fn verify_part(register: &RegisterOps, ops: &[Counted]) -> Result<(), Refusal> {
-    let mut kept: Vec<Kept<Says>> = Vec::with_capacity(ops.len());
+    let mut kept: Vec<Kept<Constraints>> = Vec::with_capacity(ops.len());
     for counted in ops {
         let place = register.place(counted.op).ok_or(Refusal::NoSuchOp(counted.op))?;
-        let says = register.ops[place].op;
+        let constraints = register.ops[place].op;
         let (as_write, pending) = match counted.weakened {
             None => (false, false),
             Some(Weakening::AsWrite) => (true, false),
             Some(Weakening::Pending) => (false, true),
             Some(Weakening::AsPendingWrite) => (true, true),
         };
-        if as_write && says.writes.is_none() {
+        if as_write && constraints.writes.is_none() {
             let why = format!("op {} writes nothing, and cannot count as a write", counted.op);
             return Err(Refusal::DoesNotFollow(why));
         }
         kept.push(Kept {
             place,
-            op: if as_write { says.as_write() } else { says },
+            op: if as_write {
+                constraints.as_write()
+            } else {
+                constraints
+            },
             pending,
         });
     }
@@ -118,7 +122,7 @@ fn verify_part(register: &RegisterOps, ops: &[Counted]) -> Result<(), Refusal> {
     let mut seen: Vec<Value> = kept.iter().filter_map(|k| k.op.saw.flatten()).collect();
     seen.sort_by_ints(|value| value.0);
     let hidden_before = hidden_before(register, &kept, &seen);
-    let may_be_left_out = |op: &TimedOp<Says>| {
+    let may_be_left_out = |op: &TimedOp<Constraints>| {
         let Some(written) = op.op.writes else { return true };
         match seen.binary_search(&written) {
             Err(_) if !any_saw_not => true,

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_search_ends_by_an_answer_or_at_its_bound() {
+    fn a_search_ends_with_a_result_or_at_its_limit() {
         let op = |op, start_ns, end_ns| TimedOp { op, start_ns, end_ns };
         // Sixteen indeterminate ops allow 2^16 sums, none of which is the observed one.
         let adds = (0..16).map(|bit| op(Op::Add(2 << bit), 0, None));

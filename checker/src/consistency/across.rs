@@ -17,13 +17,13 @@ use super::Consistency;
 use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Key, Op, Outcome};
-use crate::ledger::written;
 use crate::sort::SortByInts;
+use crate::write_index::written;
 
 /// The maximum number of operations from which cycles are searched. The shortest one found is reported.
 const STARTS_MAX: usize = 64;
 /// Fewer starts are used, but at least one, if they would examine more than this many edges.
-const LOOKS_MAX: usize = 1 << 21;
+const EDGE_VISITS_MAX: usize = 1 << 21;
 
 /// Why one node comes before another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,8 +95,8 @@ pub(super) fn check(known: &Known<'_>, model: Consistency) -> Option<Counterexam
     let culprit = ops
         .iter()
         .copied()
-        .max_by_key(|op| (known.ledger.op(*op).invoked_ns, *op))?;
-    Some(known.violation(class, culprit, &ops, tell(known, &cycle)))
+        .max_by_key(|op| (known.write_index.op(*op).invoked_ns, *op))?;
+    Some(known.violation(class, culprit, &ops, explain(known, &cycle)))
 }
 
 /// The graph of ordering constraints.
@@ -121,7 +121,7 @@ impl<'a> Order<'a> {
         for writes in known.writes_by_key() {
             let mut before = None;
             for write in writes {
-                let key = known.ledger.op(write.op).key;
+                let key = known.write_index.op(write.op).key;
                 // Two writes with the same value and version count as one.
                 if order.writes.contains_key(&(key, write.version)) {
                     continue;
@@ -146,18 +146,21 @@ impl<'a> Order<'a> {
     }
 
     /// The selected operations that have a known version, in order of invocation.
-    fn told(&self, counts: impl Fn(&Op) -> bool) -> Vec<(u32, u64)> {
-        let mut told: Vec<(u64, u32, u64)> = (self.known.ops())
+    fn versioned_ops(&self, counts: impl Fn(&Op) -> bool) -> Vec<(u32, u64)> {
+        let mut versioned_ops: Vec<(u64, u32, u64)> = (self.known.ops())
             .filter(|(_, op)| counts(op))
-            .filter_map(|(at, op)| Some((op.invoked_ns, at, self.known.ledger.version(op)?)))
+            .filter_map(|(at, op)| Some((op.invoked_ns, at, self.known.write_index.version(op)?)))
             .collect();
-        told.sort_by_ints(|(invoked_ns, ..)| *invoked_ns);
-        told.into_iter().map(|(_, at, version)| (at, version)).collect()
+        versioned_ops.sort_by_ints(|(invoked_ns, ..)| *invoked_ns);
+        versioned_ops
+            .into_iter()
+            .map(|(_, at, version)| (at, version))
+            .collect()
     }
 
     /// Adds a node for an operation that saw `version` of its key: after that write, and before the next.
     fn shown(&mut self, op: u32, version: u64) -> u32 {
-        let key = self.known.ledger.op(op).key;
+        let key = self.known.write_index.op(op).key;
         let node = self.node(Some(op));
         // If the write of this version is unknown, use the previous one.
         let seen = match self.writes.get(&(key, version)) {
@@ -176,8 +179,8 @@ impl<'a> Order<'a> {
     /// Orders the selected operations of each session.
     fn sessions(&mut self, counts: impl Fn(&Op) -> bool) {
         let mut last = FxHashMap::default();
-        for (at, version) in self.told(counts) {
-            let op = self.known.ledger.op(at);
+        for (at, version) in self.versioned_ops(counts) {
+            let op = self.known.write_index.op(at);
             let node = match written(op) {
                 Some(_) => self.writes[&(op.key, version)],
                 None => self.shown(at, version),
@@ -191,8 +194,8 @@ impl<'a> Order<'a> {
     /// Orders the writes of each session after the writes that it had read.
     fn writes_after_reads(&mut self) {
         let mut read = FxHashMap::default();
-        for (at, version) in self.told(|_| true) {
-            let op = self.known.ledger.op(at);
+        for (at, version) in self.versioned_ops(|_| true) {
+            let op = self.known.write_index.op(at);
             let write = self.writes.get(&(op.key, version)).copied();
             if written(op).is_some() {
                 if let (Some(read), Some(write)) = (read.get(&op.process), write) {
@@ -211,39 +214,39 @@ impl<'a> Order<'a> {
     /// Orders each completed write before those that were invoked later.
     fn writes_keep_to_time(&mut self) {
         // In the order of their invocation.
-        let writes: Vec<(u32, &Op)> = (self.told(|op| written(op).is_some()).into_iter())
+        let writes: Vec<(u32, &Op)> = (self.versioned_ops(|op| written(op).is_some()).into_iter())
             .map(|(at, version)| {
-                let op = self.known.ledger.op(at);
+                let op = self.known.write_index.op(at);
                 (self.writes[&(op.key, version)], op)
             })
             .collect();
         let returned = writes.iter().filter(|(_, op)| op.outcome == Outcome::Ok);
         let mut ends: Vec<(u64, u32)> = returned.map(|(node, op)| (op.end_ns(), *node)).collect();
         ends.sort_unstable();
-        let (mut next, mut moment) = (0, None);
+        let (mut next, mut time) = (0, None);
         for (node, op) in writes {
             while let Some((_, ended)) = ends.get(next).filter(|(end, _)| *end < op.invoked_ns).copied() {
                 let now = self.node(None);
                 self.edge(ended, now, Why::Time);
-                if let Some(before) = moment.replace(now) {
+                if let Some(before) = time.replace(now) {
                     self.edge(before, now, Why::Time);
                 }
                 next += 1;
             }
-            if let Some(moment) = moment {
-                self.edge(moment, node, Why::Time);
+            if let Some(time) = time {
+                self.edge(time, node, Why::Time);
             }
         }
     }
 
     /// The operations of a short cycle, each with the reason why it precedes the next. `None` if there is no cycle.
     fn shortest_cycle(&self) -> Option<Vec<(u32, Why)>> {
-        let knot = self.smallest_component()?;
+        let scc = self.smallest_component()?;
         let mut is_in = vec![false; self.ops.len()];
-        knot.iter().for_each(|node| is_in[*node as usize] = true);
+        scc.iter().for_each(|node| is_in[*node as usize] = true);
         let next = Neighbours::new(self, |node| is_in[node as usize]);
-        let starts = knot.iter().filter(|node| self.ops[**node as usize].is_some());
-        let count = (LOOKS_MAX / next.edges.len()).clamp(1, STARTS_MAX);
+        let starts = scc.iter().filter(|node| self.ops[**node as usize].is_some());
+        let count = (EDGE_VISITS_MAX / next.edges.len()).clamp(1, STARTS_MAX);
         let cycles = starts.take(count).filter_map(|start| next.cycle(*start));
         cycles
             .map(|cycle| self.without_detours(&cycle))
@@ -264,7 +267,7 @@ impl<'a> Order<'a> {
 
     /// A cycle without time nodes, and with consecutive edges of the same reason merged.
     fn without_detours(&self, cycle: &[Edge]) -> Vec<(u32, Why)> {
-        let process = |node: u32| self.ops[node as usize].map(|op| self.known.ledger.op(op).process);
+        let process = |node: u32| self.ops[node as usize].map(|op| self.known.write_index.op(op).process);
         // Whether the second edge continues the first, so that the node between them is not needed.
         let goes_on = |before: &Edge, edge: &Edge| {
             before.why == edge.why
@@ -349,9 +352,9 @@ impl Neighbours {
 
 /// "no order of the writes explains these ops: write 1 of key 1 comes before read -> 1 of key 1, which saw it; that comes
 /// before ..."
-fn tell(known: &Known<'_>, cycle: &[(u32, Why)]) -> String {
+fn explain(known: &Known<'_>, cycle: &[(u32, Why)]) -> String {
     let name = |op: u32| {
-        let op = known.ledger.op(op);
+        let op = known.write_index.op(op);
         format!("process {}'s {} of key {}", op.process, op.describe(), op.key)
     };
     let mut text = "no order of the writes explains these ops: ".to_owned();

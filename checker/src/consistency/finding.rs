@@ -4,11 +4,11 @@
 use rustc_hash::FxHashMap;
 
 use super::Consistency;
-use crate::counterexample::{AnomalyClass, Counterexample, EvidenceOp, Teller};
+use crate::counterexample::{AnomalyClass, Counterexample, EvidenceOp, Explainer};
 use crate::history::{History, Key, Op, Outcome, VersionScope};
-use crate::ledger::{Ledger, shown, written};
 use crate::linearizable::UnknownReason;
 use crate::sort::SortByInts;
+use crate::write_index::{WriteIndex, shown, written};
 
 /// A write whose version is known.
 #[derive(Clone, Copy, Debug)]
@@ -20,7 +20,7 @@ pub(super) struct KnownWrite {
 
 /// A history with all that is known about its versions.
 pub(super) struct Known<'a> {
-    pub(super) ledger: Ledger<'a>,
+    pub(super) write_index: WriteIndex<'a>,
     pub(super) versions: VersionScope,
     /// Per key, ascending.
     writes: FxHashMap<Key, Vec<KnownWrite>>,
@@ -28,11 +28,11 @@ pub(super) struct Known<'a> {
 
 impl<'a> Known<'a> {
     pub(super) fn new(history: &'a History, versions: VersionScope) -> Self {
-        let ledger = Ledger::in_scope(history, versions);
+        let write_index = WriteIndex::in_scope(history, versions);
         let mut writes: FxHashMap<Key, Vec<KnownWrite>> = FxHashMap::default();
-        for (position, op) in (0..).zip(&ledger.history.ops) {
+        for (position, op) in (0..).zip(&write_index.history.ops) {
             if written(op).is_some()
-                && let Some(version) = ledger.version(op)
+                && let Some(version) = write_index.version(op)
             {
                 writes.entry(op.key).or_default().push(KnownWrite {
                     version,
@@ -44,14 +44,14 @@ impl<'a> Known<'a> {
             writes.sort_by_ints(|w| (w.version, w.op));
         }
         Self {
-            ledger,
+            write_index,
             versions,
             writes,
         }
     }
 
     /// The realm of a key. Versions are comparable among the keys of one realm.
-    pub(super) fn realm(&self, key: Key) -> Key {
+    pub(super) fn version_domain(&self, key: Key) -> Key {
         match self.versions {
             VersionScope::AllKeys => Key(0),
             VersionScope::PerKey | VersionScope::None | VersionScope::InValues => key,
@@ -66,18 +66,18 @@ impl<'a> Known<'a> {
     }
 
     pub(super) fn history(&self) -> &'a History {
-        self.ledger.history
+        self.write_index.history
     }
 
-    pub(super) fn teller(&self) -> Teller<'a> {
-        Teller {
-            history: self.ledger.history,
+    pub(super) fn explainer(&self) -> Explainer<'a> {
+        Explainer {
+            history: self.write_index.history,
         }
     }
 
     /// All ops with their positions.
     pub(super) fn ops(&self) -> impl Iterator<Item = (u32, &'a Op)> {
-        (0..).zip(&self.ledger.history.ops)
+        (0..).zip(&self.write_index.history.ops)
     }
 
     /// The first known write of `key` after `version`.
@@ -97,9 +97,9 @@ impl<'a> Known<'a> {
 
     /// A write of the value that `op` saw. Any counterexample with `op` includes it.
     pub(super) fn source(&self, op: u32) -> Option<u32> {
-        let value = self.teller().seen(op)??;
-        self.ledger
-            .writers(self.ledger.op(op).key, value)
+        let value = self.explainer().seen(op)??;
+        self.write_index
+            .writers(self.write_index.op(op).key, value)
             .map(|writers| writers.first)
     }
 
@@ -121,7 +121,7 @@ impl<'a> Known<'a> {
         ops.extend(
             ops.clone()
                 .iter()
-                .filter_map(|op| self.ledger.teacher(self.ledger.op(*op))),
+                .filter_map(|op| self.write_index.version_source(self.write_index.op(*op))),
         );
         ops.sort_unstable();
         ops.dedup();
@@ -133,7 +133,7 @@ impl<'a> Known<'a> {
         };
         Counterexample {
             class,
-            key: self.ledger.op(culprit).key,
+            key: self.write_index.op(culprit).key,
             culprit: history.index_of(culprit as usize),
             reason,
             ops: ops.iter().map(evidence).collect(),
@@ -163,7 +163,7 @@ pub(super) fn missing(known: &Known<'_>, model: Consistency) -> Option<UnknownRe
     };
     let version_if = |counts: &dyn Fn(&Op) -> bool| {
         lacks("the version of their value", &|op| {
-            counts(op) && known.ledger.version(op).is_none()
+            counts(op) && known.write_index.version(op).is_none()
         })
     };
     let version = || version_if(&|_| true);

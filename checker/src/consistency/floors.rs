@@ -12,7 +12,7 @@ use rustc_hash::FxHashMap;
 use super::Consistency;
 use super::finding::Known;
 use crate::history::{History, Key, Op, Outcome, VersionScope};
-use crate::ledger::{shown, written};
+use crate::write_index::{shown, written};
 
 /// A version that had been shown, and its key.
 pub type Floor = Option<(u64, Key)>;
@@ -113,7 +113,7 @@ impl Floors {
         use Consistency as C;
         let known = Known::new(part, VersionScope::AllKeys);
         part.ops.iter().zip(floors).find_map(|(op, [own, of_writes])| {
-            let (version, is_write) = (known.ledger.version(op)?, written(op).is_some());
+            let (version, is_write) = (known.write_index.version(op)?, written(op).is_some());
             let (comes_after, sees_all) = match self.model {
                 C::Prefix => (false, !is_write),
                 C::SessionPerKey | C::MonotonicWrites | C::WritesFollowReads => (is_write, false),

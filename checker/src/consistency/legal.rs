@@ -5,7 +5,7 @@ use rustc_hash::FxHashMap;
 use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample, Shown};
 use crate::history::{Action, Key, Op, Outcome, Value};
-use crate::ledger::{Unwritten, observed, shown};
+use crate::write_index::{Unwritten, observed, shown};
 
 /// The first violation of legality, if any.
 pub(super) fn check(known: &Known<'_>) -> Option<Counterexample> {
@@ -31,15 +31,15 @@ fn unwritten(known: &Known<'_>, position: u32, op: &Op) -> Option<Counterexample
         (Action::Cas { from, .. }, Outcome::Ok) => from,
         _ => observed(op)??,
     };
-    let sentence = known.teller().sentence(position);
-    match known.ledger.unwritten(op, Some(value))? {
+    let sentence = known.explainer().sentence(position);
+    match known.write_index.unwritten(op, Some(value))? {
         Unwritten::Future => {
-            let write = known.ledger.writers(op.key, value)?.first;
-            let gap = known.teller().gap(position, write);
-            let short = known.teller().short(position);
+            let write = known.write_index.writers(op.key, value)?.first;
+            let gap = known.explainer().gap(position, write);
+            let short = known.explainer().short(position);
             let reason = format!(
                 "{sentence}, but {} was invoked only {gap} after {short} had returned",
-                known.teller().noun(write)
+                known.explainer().noun(write)
             );
             Some(known.violation(AnomalyClass::FutureRead, position, &[write], reason))
         }
@@ -82,7 +82,7 @@ fn mismatch(known: &Known<'_>) -> Option<Counterexample> {
     let mut value_of: FxHashMap<(Key, u64), (Value, u32)> = FxHashMap::default();
     let mut version_of: FxHashMap<(Key, Value), (u64, u32)> = FxHashMap::default();
     for (position, op) in known.ops() {
-        let (Some(Some(value)), Some(version)) = (shown(op), known.ledger.told(op)) else {
+        let (Some(Some(value)), Some(version)) = (shown(op), known.write_index.reported_version(op)) else {
             continue;
         };
         if op.outcome == Outcome::Info {
@@ -93,8 +93,8 @@ fn mismatch(known: &Known<'_>) -> Option<Counterexample> {
             let reason = format!(
                 "version {version} of key {} is {value} according to {}, but {first_value} according to {}",
                 op.key,
-                known.teller().noun(position),
-                known.teller().noun(other),
+                known.explainer().noun(position),
+                known.explainer().noun(other),
             );
             return Some(known.violation(
                 AnomalyClass::VersionMismatch,
@@ -104,7 +104,7 @@ fn mismatch(known: &Known<'_>) -> Option<Counterexample> {
             ));
         }
         if known
-            .ledger
+            .write_index
             .writers(op.key, value)
             .is_none_or(|writers| writers.count > 1)
         {
@@ -116,8 +116,8 @@ fn mismatch(known: &Known<'_>) -> Option<Counterexample> {
                 "the value {value} of key {} was written once, but has version {version} according to {} \
                  and version {first_version} according to {}",
                 op.key,
-                known.teller().noun(position),
-                known.teller().noun(other),
+                known.explainer().noun(position),
+                known.explainer().noun(other),
             );
             return Some(known.violation(
                 AnomalyClass::VersionMismatch,
@@ -134,22 +134,26 @@ fn mismatch(known: &Known<'_>) -> Option<Counterexample> {
 /// intervened, so this is reported only if every write of the expected value has a known version.
 fn illegal_cas(known: &Known<'_>, position: u32, op: &Op) -> Option<Counterexample> {
     let (Action::Cas { from, .. }, Outcome::Ok, Some(version)) =
-        (op.action, op.outcome, known.ledger.told(op))
+        (op.action, op.outcome, known.write_index.reported_version(op))
     else {
         return None;
     };
     let previous = known.previous_write(op.key, version);
-    let held = previous.and_then(|w| shown(known.ledger.op(w.op)).flatten());
-    let writers = known.ledger.writers(op.key, from)?;
-    let write_is_known = writers.count == 1 && known.ledger.version(known.ledger.op(writers.first)).is_some();
+    let held = previous.and_then(|w| shown(known.write_index.op(w.op)).flatten());
+    let writers = known.write_index.writers(op.key, from)?;
+    let write_is_known = writers.count == 1
+        && known
+            .write_index
+            .version(known.write_index.op(writers.first))
+            .is_some();
     if held == Some(from) || !write_is_known {
         return None;
     }
-    let sentence = known.teller().sentence(position);
+    let sentence = known.explainer().sentence(position);
     let before = previous.map_or("no write came before it".to_owned(), |w| {
         format!(
             "the write before it is {} with version {}",
-            known.teller().noun(w.op),
+            known.explainer().noun(w.op),
             w.version
         )
     });

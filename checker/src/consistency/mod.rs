@@ -179,9 +179,9 @@ impl<'a> Models<'a> {
             .options
             .time_limit
             .and_then(|limit| Instant::now().checked_add(limit));
-        sessions::across_keys(self.known(), &Budget::new(deadline, usize::MAX)).map_err(|spent| {
+        sessions::across_keys(self.known(), &Budget::new(deadline, usize::MAX)).map_err(|exceeded| {
             UnknownReason::Spent(Undecided {
-                spent,
+                exceeded,
                 objects: 1,
                 of: 1,
                 furthest: None,

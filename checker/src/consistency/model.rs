@@ -202,7 +202,7 @@ mod tests {
     use super::Consistency;
 
     #[test]
-    fn all_models_stand_before_what_they_imply_and_above_legality() {
+    fn models_are_listed_before_those_they_imply_and_imply_legality() {
         for (at, model) in Consistency::ALL.into_iter().enumerate() {
             assert!(Consistency::Linearizable.implies(model) && model.implies(Consistency::Legal));
             for before in &Consistency::ALL[..at] {

@@ -3,7 +3,7 @@
 use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Key, Op, Outcome};
-use crate::ledger::{shown, written};
+use crate::write_index::{shown, written};
 
 /// A write whose version is not greater than that of a write which completed before it was invoked.
 pub(super) fn writes(known: &Known<'_>) -> Option<Counterexample> {
@@ -23,13 +23,13 @@ fn check(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexamp
         if !counts(op) {
             continue;
         }
-        let Some(version) = known.ledger.version(op) else {
+        let Some(version) = known.write_index.version(op) else {
             continue;
         };
-        let realm = known.realm(op.key);
-        invoked.push((realm, op.invoked_ns, version, position));
+        let version_domain = known.version_domain(op.key);
+        invoked.push((version_domain, op.invoked_ns, version, position));
         if op.outcome != Outcome::Info {
-            returned.push((realm, op.end_ns(), version, position));
+            returned.push((version_domain, op.end_ns(), version, position));
         }
     }
     invoked.sort();
@@ -37,34 +37,34 @@ fn check(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexamp
     let mut next = 0;
     // The greatest version so far, in the realm of the last that returned.
     let mut floor: Option<(Key, u64, u32)> = None;
-    for (realm, start, version, op) in invoked {
-        while next < returned.len() && (returned[next].0, returned[next].1) < (realm, start) {
+    for (version_domain, start, version, op) in invoked {
+        while next < returned.len() && (returned[next].0, returned[next].1) < (version_domain, start) {
             let (of, _, version, op) = returned[next];
             // Realms are sorted, so a later one replaces the floor.
             floor = floor.max(Some((of, version, op)));
             next += 1;
         }
         if let Some((of, greatest, earlier)) = floor
-            && of == realm
-            && (version < greatest || version == greatest && written(known.ledger.op(op)).is_some())
+            && of == version_domain
+            && (version < greatest || version == greatest && written(known.write_index.op(op)).is_some())
         {
-            let teller = known.teller();
-            if written(known.ledger.op(op)).is_none() {
+            let explainer = known.explainer();
+            if written(known.write_index.op(op)).is_none() {
                 let reason = format!(
                     "{} with version {version}, but {} with version {greatest} had returned {} before {} began",
-                    teller.sentence(op),
-                    teller.noun(earlier),
-                    teller.gap(earlier, op),
-                    teller.short(op),
+                    explainer.sentence(op),
+                    explainer.noun(earlier),
+                    explainer.gap(earlier, op),
+                    explainer.short(op),
                 );
                 return Some(known.violation(AnomalyClass::StaleRead, op, &[earlier], reason));
             }
             let reason = format!(
                 "{} of process {} got version {version}, but {} with version {greatest} had returned {} before it was invoked",
-                teller.noun(op),
-                known.ledger.op(op).process,
-                teller.noun(earlier),
-                teller.gap(earlier, op),
+                explainer.noun(op),
+                known.write_index.op(op).process,
+                explainer.noun(earlier),
+                explainer.gap(earlier, op),
             );
             return Some(known.violation(AnomalyClass::WriteOrderInversion, op, &[earlier], reason));
         }

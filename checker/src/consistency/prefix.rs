@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use super::finding::{Known, KnownWrite};
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Key, NodeName, Op, Outcome, ProcessId};
-use crate::ledger::written;
+use crate::write_index::written;
 
 /// The greatest version seen so far, and the operation that saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,11 +40,11 @@ fn growing(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexa
     order.sort_unstable();
     let mut floors: FxHashMap<(ProcessId, Key), Floor> = FxHashMap::default();
     for (_, position) in order {
-        let op = known.ledger.op(position);
-        let Some(version) = known.ledger.version(op) else {
+        let op = known.write_index.op(position);
+        let Some(version) = known.write_index.version(op) else {
             continue;
         };
-        let session = (op.process, known.realm(op.key));
+        let session = (op.process, known.version_domain(op.key));
         if let Some(floor) = floors.get(&session).copied() {
             if written(op).is_some() && version <= floor.version {
                 return Some(own_write_behind(known, floor, position, version));
@@ -68,13 +68,13 @@ fn growing(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexa
 
 /// Checks each serving node.
 pub(super) fn nodes(known: &Known<'_>) -> Option<Counterexample> {
-    let group = |op: &Op| Some((op.served_by?, 0, known.realm(op.key)));
+    let group = |op: &Op| Some((op.served_by?, 0, known.version_domain(op.key)));
     backward(known, AnomalyClass::NodeWentBackward, group)
 }
 
 /// Checks each node within each term.
 pub(super) fn leaders(known: &Known<'_>) -> Option<Counterexample> {
-    let group = |op: &Op| Some((op.served_by?, op.term?, known.realm(op.key)));
+    let group = |op: &Op| Some((op.served_by?, op.term?, known.version_domain(op.key)));
     backward(known, AnomalyClass::LeaderWentBackward, group)
 }
 
@@ -89,8 +89,8 @@ fn own_write_behind(known: &Known<'_>, floor: Floor, position: u32, version: u64
     let reason = format!(
         "process {}'s {} was ordered before what that process had seen: it got version {version} after {}, \
          which has version {}",
-        known.ledger.op(position).process,
-        known.teller().noun(position),
+        known.write_index.op(position).process,
+        known.explainer().noun(position),
         earlier(known, floor),
         floor.version,
     );
@@ -109,7 +109,7 @@ fn session_behind(
     version: u64,
     missed: KnownWrite,
 ) -> Counterexample {
-    let (before, op) = (known.ledger.op(floor.op), known.ledger.op(position));
+    let (before, op) = (known.write_index.op(floor.op), known.write_index.op(position));
     let class = if written(before).is_none() && before.key == op.key {
         AnomalyClass::NonMonotonicReads
     } else {
@@ -120,8 +120,8 @@ fn session_behind(
         op.process,
         earlier(known, floor),
         floor.version,
-        known.teller().deed(position),
-        known.teller().noun(missed.op),
+        known.explainer().describe_action(position),
+        known.explainer().noun(missed.op),
         missed.version,
     );
     known.violation(class, position, &[floor.op, missed.op, position], reason)
@@ -129,7 +129,7 @@ fn session_behind(
 
 /// "its own write 5", "its own read of key 7", where the floor comes from.
 fn earlier(known: &Known<'_>, floor: Floor) -> String {
-    let op = known.ledger.op(floor.op);
+    let op = known.write_index.op(floor.op);
     format!("its own {} on key {}", op.describe(), op.key)
 }
 
@@ -146,7 +146,7 @@ fn backward(
     let mut invoked: Vec<(Group, u64, u32)> = Vec::new();
     let mut returned: Vec<(Group, u64, Floor)> = Vec::new();
     for (position, op) in known.ops().filter(|(_, op)| op.outcome != Outcome::Info) {
-        let (Some(group), Some(version)) = (group(op), known.ledger.version(op)) else {
+        let (Some(group), Some(version)) = (group(op), known.write_index.version(op)) else {
             continue;
         };
         invoked.push((group, op.invoked_ns, position));
@@ -175,8 +175,8 @@ fn backward(
         let Some((_, floor)) = floor.filter(|(of, _)| *of == group) else {
             continue;
         };
-        let op = known.ledger.op(position);
-        let Some(version) = known.ledger.version(op) else {
+        let op = known.write_index.op(position);
+        let Some(version) = known.write_index.version(op) else {
             continue;
         };
         if let Some(missed) = missed(known, floor, op, version) {
@@ -194,8 +194,8 @@ fn node_behind(
     version: u64,
     missed: KnownWrite,
 ) -> Counterexample {
-    let teller = known.teller();
-    let op = known.ledger.op(position);
+    let explainer = known.explainer();
+    let op = known.write_index.op(position);
     let nodes = &known.history().nodes;
     let node = op
         .served_by
@@ -206,11 +206,11 @@ fn node_behind(
     let reason = format!(
         "{node}{term} went back in time: it served {} with version {}, and {} later {} there with version \
          {version}, without {} with version {}",
-        teller.noun(floor.op),
+        explainer.noun(floor.op),
         floor.version,
-        teller.gap(floor.op, position),
-        teller.sentence(position),
-        teller.noun(missed.op),
+        explainer.gap(floor.op, position),
+        explainer.sentence(position),
+        explainer.noun(missed.op),
         missed.version,
     );
     known.violation(class, position, &[floor.op, missed.op, position], reason)

@@ -4,7 +4,7 @@
 use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Action, History, Key, Outcome};
-use crate::ledger::{observed, written};
+use crate::write_index::{observed, written};
 
 /// A summary of the writes of one key that had completed by some time.
 #[derive(Default)]
@@ -65,7 +65,7 @@ pub(super) fn with_late_reads(known: &Known<'_>) -> History {
     for op in history.ops.iter_mut().filter(|op| op.action == Action::Read) {
         let is_unique = |value| {
             known
-                .ledger
+                .write_index
                 .writers(op.key, value)
                 .is_some_and(|it| it.count == 1)
         };
@@ -78,31 +78,31 @@ pub(super) fn with_late_reads(known: &Known<'_>) -> History {
 
 impl Returned {
     fn note(&mut self, known: &Known<'_>, write: u32) {
-        let op = known.ledger.op(write);
+        let op = known.write_index.op(write);
         self.latest = self.latest.max(Some((op.invoked_ns, write)));
-        let version = known.ledger.version(op);
+        let version = known.write_index.version(op);
         self.newest = self.newest.max(version.map(|version| (version, write)));
     }
 
     /// The violation, if `read` is older than one of these writes.
     fn missed_by(&self, known: &Known<'_>, read: u32) -> Option<Counterexample> {
-        let (op, teller) = (known.ledger.op(read), known.teller());
-        let sentence = teller.sentence(read);
-        let tell = |write: u32, why: String| {
+        let (op, explainer) = (known.write_index.op(read), known.explainer());
+        let sentence = explainer.sentence(read);
+        let explain = |write: u32, why: String| {
             let reason = format!(
                 "{sentence}{why} had returned {} before {} began",
-                teller.gap(write, read),
-                teller.short(read)
+                explainer.gap(write, read),
+                explainer.short(read)
             );
             Some(known.violation(AnomalyClass::StaleRead, read, &[write], reason))
         };
-        if let (Some(version), Some((newest, write))) = (known.ledger.version(op), self.newest)
+        if let (Some(version), Some((newest, write))) = (known.write_index.version(op), self.newest)
             && version < newest
         {
-            let write_told = teller.noun(write);
-            return tell(
+            let write_name = explainer.noun(write);
+            return explain(
                 write,
-                format!(" with version {version}, but {write_told} with version {newest}"),
+                format!(" with version {version}, but {write_name} with version {newest}"),
             );
         }
         let (invoked_ns, write) = self.latest?;
@@ -110,12 +110,12 @@ impl Returned {
             None => true,
             // Only a value that was written once identifies its write.
             Some(value) => {
-                let writers = known.ledger.writers(op.key, value)?;
-                writers.count == 1 && known.ledger.op(writers.first).end_ns() < invoked_ns
+                let writers = known.write_index.writers(op.key, value)?;
+                writers.count == 1 && known.write_index.op(writers.first).end_ns() < invoked_ns
             }
         };
         match is_older {
-            true => tell(write, format!(", but the newer {}", teller.noun(write))),
+            true => explain(write, format!(", but the newer {}", explainer.noun(write))),
             false => None,
         }
     }

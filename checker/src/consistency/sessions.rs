@@ -14,7 +14,7 @@ use super::finding::Known;
 use crate::budget::{Budget, Spent};
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Action, Key, Op, ProcessId};
-use crate::ledger::{observed, written};
+use crate::write_index::{observed, written};
 
 /// The role of an operation in a guarantee.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,14 +45,16 @@ pub(super) fn all(known: &Known<'_>) -> Option<Counterexample> {
 
 /// A read that misses a write on which its session depends. The four guarantees must hold individually.
 pub(super) fn across_keys(known: &Known<'_>, budget: &Budget) -> Result<Option<Counterexample>, Spent> {
-    let (events, version) = (events(known), |at: u32| known.ledger.version(known.ledger.op(at)));
+    let (events, version) = (events(known), |at: u32| {
+        known.write_index.version(known.write_index.op(at))
+    });
     let check = |read, write| match version(read) < version(write) {
         true => ControlFlow::Break(Ok((read, write))),
         false => ControlFlow::Continue(()),
     };
     let spend = |steps| match budget.spend_steps(steps, 0) {
         Ok(()) => ControlFlow::Continue(()),
-        Err(spent) => ControlFlow::Break(Err(spent)),
+        Err(exceeded) => ControlFlow::Break(Err(exceeded)),
     };
     let Some((read, write)) = causality::each_required_write(&events, spend, check)
         .break_value()
@@ -62,7 +64,7 @@ pub(super) fn across_keys(known: &Known<'_>, budget: &Budget) -> Result<Option<C
     };
     let path = causality::path(&events, write, read);
     let name = |at: &u32| {
-        let op = known.ledger.op(*at);
+        let op = known.write_index.op(*at);
         format!("process {}'s {} of key {}", op.process, op.describe(), op.key)
     };
     let reason = format!(
@@ -83,30 +85,33 @@ pub(super) fn across_keys(known: &Known<'_>, budget: &Budget) -> Result<Option<C
 fn events(known: &Known<'_>) -> Vec<Event> {
     let versioned = known
         .ops()
-        .filter_map(|(at, op)| Some((op.invoked_ns, at, known.ledger.version(op)?)));
+        .filter_map(|(at, op)| Some((op.invoked_ns, at, known.write_index.version(op)?)));
     let mut order = Vec::from_iter(versioned);
     order.sort_unstable();
     // The write of each version, unless several report it.
     let mut writes = FxHashMap::default();
-    for &(_, at, version) in order.iter().filter(|it| Side::Write.has(known.ledger.op(it.1))) {
-        let entry = writes.entry((known.ledger.op(at).key, version));
+    for &(_, at, version) in order
+        .iter()
+        .filter(|it| Side::Write.has(known.write_index.op(it.1)))
+    {
+        let entry = writes.entry((known.write_index.op(at).key, version));
         entry.and_modify(|write| *write = None).or_insert(Some(at));
     }
     let mut events = vec![Event::default(); known.history().ops.len()];
     let mut sessions = FxHashMap::<ProcessId, (Option<u32>, Option<u32>)>::default();
     for (_, at, version) in order {
-        let op = known.ledger.op(at);
+        let op = known.write_index.op(at);
         let (is_write, (last_write, last_read)) =
             (Side::Write.has(op), sessions.entry(op.process).or_default());
         let source = match op.action {
             _ if !is_write => writes.get(&(op.key, version)).copied().flatten(),
-            Action::Cas { from, .. } => (known.ledger.writers(op.key, from))
+            Action::Cas { from, .. } => (known.write_index.writers(op.key, from))
                 .filter(|writers| writers.count == 1)
                 .map(|writers| writers.first)
                 .filter(|write| {
                     known
-                        .ledger
-                        .version(known.ledger.op(*write))
+                        .write_index
+                        .version(known.write_index.op(*write))
                         .is_some_and(|it| it < version)
                 }),
             _ => None,
@@ -127,28 +132,28 @@ fn events(known: &Known<'_>) -> Vec<Event> {
 /// Reads of a key never go backward.
 pub(super) fn monotonic_reads(known: &Known<'_>) -> Option<Counterexample> {
     let (earlier, later, versions) = behind(known, Side::Read, Side::Read, of_key)?;
-    let reason = tell(known, earlier, later, versions, "had read");
+    let reason = explain(known, earlier, later, versions, "had read");
     Some(known.violation(AnomalyClass::NonMonotonicReads, later, &[earlier], reason))
 }
 
 /// Reads of a key see the session's own writes, or later ones.
 pub(super) fn read_your_writes(known: &Known<'_>) -> Option<Counterexample> {
     let (earlier, later, versions) = behind(known, Side::Write, Side::Read, of_key)?;
-    let reason = tell(known, earlier, later, versions, "had written");
+    let reason = explain(known, earlier, later, versions, "had written");
     Some(known.violation(AnomalyClass::OwnWriteUnseen, later, &[earlier], reason))
 }
 
 /// The session's writes are ordered as it issued them.
 pub(super) fn monotonic_writes(known: &Known<'_>) -> Option<Counterexample> {
-    let (earlier, later, versions) = behind(known, Side::Write, Side::Write, of_realm(known))?;
-    let reason = tell(known, earlier, later, versions, "had written");
+    let (earlier, later, versions) = behind(known, Side::Write, Side::Write, by_domain(known))?;
+    let reason = explain(known, earlier, later, versions, "had written");
     Some(known.violation(AnomalyClass::NonMonotonicWrites, later, &[earlier], reason))
 }
 
 /// The session's writes are ordered after what it had read.
 pub(super) fn writes_follow_reads(known: &Known<'_>) -> Option<Counterexample> {
-    let (earlier, later, versions) = behind(known, Side::Read, Side::Write, of_realm(known))?;
-    let reason = tell(known, earlier, later, versions, "had read");
+    let (earlier, later, versions) = behind(known, Side::Read, Side::Write, by_domain(known))?;
+    let reason = explain(known, earlier, later, versions, "had read");
     Some(known.violation(AnomalyClass::WriteBeforeOwnRead, later, &[earlier], reason))
 }
 
@@ -156,8 +161,8 @@ fn of_key(op: &Op) -> (ProcessId, Key) {
     (op.process, op.key)
 }
 
-fn of_realm(known: &Known<'_>) -> impl Fn(&Op) -> (ProcessId, Key) {
-    |op| (op.process, known.realm(op.key))
+fn by_domain(known: &Known<'_>) -> impl Fn(&Op) -> (ProcessId, Key) {
+    |op| (op.process, known.version_domain(op.key))
 }
 
 /// The first operation of type `later` that is behind an earlier one of type `earlier` in its group. Its version is
@@ -173,8 +178,8 @@ fn behind<G: Eq + Hash>(
     // Per group, the greatest version so far and the first op that showed it.
     let mut floors: FxHashMap<G, (u64, u32)> = FxHashMap::default();
     for (_, position) in order {
-        let op = known.ledger.op(position);
-        let Some(version) = known.ledger.version(op) else {
+        let op = known.write_index.op(position);
+        let Some(version) = known.write_index.version(op) else {
             continue;
         };
         if later.has(op)
@@ -194,13 +199,13 @@ fn behind<G: Eq + Hash>(
 }
 
 /// "process 3 read 4 of key 1 with version 2, but before that it had written version 5 of key 1 (write 7)".
-fn tell(known: &Known<'_>, earlier: u32, later: u32, versions: (u64, u64), had: &str) -> String {
-    let teller = known.teller();
-    let before = known.ledger.op(earlier);
+fn explain(known: &Known<'_>, earlier: u32, later: u32, versions: (u64, u64), had: &str) -> String {
+    let explainer = known.explainer();
+    let before = known.write_index.op(earlier);
     format!(
         "{} of key {} with version {}, but before that it {had} version {} of key {} ({})",
-        teller.sentence(later),
-        known.ledger.op(later).key,
+        explainer.sentence(later),
+        known.write_index.op(later).key,
         versions.1,
         versions.0,
         before.key,

@@ -17,7 +17,7 @@ pub(super) fn is_evidence(part: &KeyOps, budget: &Budget) -> Result<bool, Spent>
     match decide(&part.clone().compact(), budget).1 {
         Decision::Witnesses(_) | Decision::Culprit(_) => Ok(true),
         Decision::Linearizable => Ok(false),
-        Decision::GaveUp(spent) => Err(spent),
+        Decision::Unknown(exceeded) => Err(exceeded),
     }
 }
 

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use super::{AnomalyClass, Shown, Teller, repeated};
+use super::{AnomalyClass, Explainer, Shown, repeated};
 use crate::history::{Action, History, NodeName, Outcome, Value};
 use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 
 /// A larger counterexample is not searched for a pair of operations that explains it.
-const MAX_STORY_OPS: usize = 64;
+const MAX_EXPLAINED_OPS: usize = 64;
 
 type Finding = (AnomalyClass, String);
 
 /// A minimized counterexample with its context.
 pub(super) struct Case<'a> {
-    teller: Teller<'a>,
+    explainer: Explainer<'a>,
     /// All ops of the key.
-    whole: &'a KeyOps,
+    all_ops: &'a KeyOps,
     /// The counterexample.
     part: &'a KeyOps,
     culprit: KeyOp,
@@ -23,10 +23,10 @@ pub(super) struct Case<'a> {
 
 impl<'a> Case<'a> {
     /// `culprit` is a position in `part`.
-    pub(super) fn new(history: &'a History, whole: &'a KeyOps, part: &'a KeyOps, culprit: usize) -> Self {
+    pub(super) fn new(history: &'a History, all_ops: &'a KeyOps, part: &'a KeyOps, culprit: usize) -> Self {
         Self {
-            teller: Teller { history },
-            whole,
+            explainer: Explainer { history },
+            all_ops,
             part,
             culprit: part.ops[culprit],
         }
@@ -38,8 +38,8 @@ impl<'a> Case<'a> {
             .impossible()
             .or_else(|| self.unwritten())
             .or_else(|| self.future());
-        let story = simple.or_else(|| {
-            if self.part.ops.len() > MAX_STORY_OPS {
+        let explanation = simple.or_else(|| {
+            if self.part.ops.len() > MAX_EXPLAINED_OPS {
                 return None;
             }
             let pair = self
@@ -47,9 +47,9 @@ impl<'a> Case<'a> {
                 .or_else(|| self.stale())
                 .or_else(|| self.non_monotonic());
             pair.or_else(|| self.conflicting())
-                .or_else(|| repeated::classify(self.teller, &self.part.ops, &self.culprit))
+                .or_else(|| repeated::classify(self.explainer, &self.part.ops, &self.culprit))
         });
-        story.unwrap_or_else(|| self.no_linearization())
+        explanation.unwrap_or_else(|| self.no_linearization())
     }
 
     fn ops(&self) -> impl Iterator<Item = &KeyOp> {
@@ -71,8 +71,8 @@ impl<'a> Case<'a> {
 
     /// A cas that failed although it found the expected value, or although the register must have held it.
     fn impossible(&self) -> Option<Finding> {
-        let tell = |op: &KeyOp, why: &str| {
-            let op = self.teller.op(op.op);
+        let explain = |op: &KeyOp, why: &str| {
+            let op = self.explainer.op(op.op);
             let Action::Cas { from, .. } = op.action else {
                 return None;
             };
@@ -83,10 +83,10 @@ impl<'a> Case<'a> {
             Some((AnomalyClass::ImpossibleCasFailure, reason))
         };
         if let Some(op) = self.ops().find(|op| op.effect == Effect::Never) {
-            return tell(op, "it found its expected value,");
+            return explain(op, "it found its expected value,");
         }
         match self.culprit.effect {
-            Effect::NotHeld(_) => tell(
+            Effect::NotHeld(_) => explain(
                 &self.culprit,
                 "throughout the op the register must have held its expected value,",
             ),
@@ -103,7 +103,7 @@ impl<'a> Case<'a> {
                 && other.effect.writes().is_some()
                 && self.written(other) == self.written(op)
         };
-        !op.is_optional() || !self.whole.ops.iter().any(replaces)
+        !op.is_optional() || !self.all_ops.ops.iter().any(replaces)
     }
 
     /// A value without any write.
@@ -112,30 +112,30 @@ impl<'a> Case<'a> {
         let op = self.ops().find(|op| {
             observed(op).is_some_and(|v| self.writers(v).next().is_none()) && self.took_effect(op)
         })?;
-        let value = self.teller.seen(op.op).flatten()?;
+        let value = self.explainer.seen(op.op).flatten()?;
         // A write that began later explains nothing.
-        let by_then_ns = self.teller.op(op.op).completed_ns.unwrap_or(u64::MAX);
-        let mut begun = (self.teller.history.ops.iter()).filter(|other| other.invoked_ns <= by_then_ns);
+        let by_then_ns = self.explainer.op(op.op).completed_ns.unwrap_or(u64::MAX);
+        let mut begun = (self.explainer.history.ops.iter()).filter(|other| other.invoked_ns <= by_then_ns);
         let failed = begun.find(|other| {
             let writes = match other.action {
                 Action::Write { value } | Action::Cas { to: value, .. } => Some(value),
                 Action::Read => None,
             };
-            other.key == self.whole.key && other.outcome == Outcome::Fail && writes == Some(value)
+            other.key == self.all_ops.key && other.outcome == Outcome::Fail && writes == Some(value)
         });
         // Shrinking omits operations that began after the culprit completed.
         let writes_it =
             |other: &&KeyOp| other.effect.writes().is_some() && self.written(other) == Some(value);
-        if let (None, Some(write)) = (failed, self.whole.ops.iter().find(writes_it)) {
+        if let (None, Some(write)) = (failed, self.all_ops.ops.iter().find(writes_it)) {
             return self.before_write(op, write);
         }
         let what = match op.is_optional() {
             true => format!(
                 "{}, which requires {}",
-                self.teller.sentence(self.culprit.op),
-                self.teller.noun(op.op)
+                self.explainer.sentence(self.culprit.op),
+                self.explainer.noun(op.op)
             ),
-            false => self.teller.sentence(op.op),
+            false => self.explainer.sentence(op.op),
         };
         Some(match failed {
             Some(failed) => {
@@ -161,8 +161,8 @@ impl<'a> Case<'a> {
     /// The finding if `op` returned before `first`, the first write of the value that it saw, began.
     fn before_write(&self, op: &KeyOp, first: &KeyOp) -> Option<Finding> {
         (op.end < first.start).then(|| {
-            let (what, write) = (self.teller.sentence(op.op), self.teller.noun(first.op));
-            let (gap, short) = (self.teller.gap(op.op, first.op), self.teller.short(op.op));
+            let (what, write) = (self.explainer.sentence(op.op), self.explainer.noun(first.op));
+            let (gap, short) = (self.explainer.gap(op.op, first.op), self.explainer.short(op.op));
             let reason = format!("{what}, but {write} was invoked only {gap} after {short} had returned");
             (AnomalyClass::FutureRead, reason)
         })
@@ -187,12 +187,12 @@ impl<'a> Case<'a> {
                 continue;
             };
             if self.is_unique(*from) {
-                let value = Shown(self.teller.seen(first.op).flatten());
+                let value = Shown(self.explainer.seen(first.op).flatten());
                 let writes = self
-                    .whole
+                    .all_ops
                     .ops
                     .iter()
-                    .filter(|op| self.written(op) == self.teller.seen(first.op).flatten());
+                    .filter(|op| self.written(op) == self.explainer.seen(first.op).flatten());
                 let once = match writes.count() {
                     0 | 1 => "written only once",
                     // The others were overwritten before.
@@ -200,10 +200,10 @@ impl<'a> Case<'a> {
                 };
                 let reason = format!(
                     "process {}'s {} and process {}'s {} both succeeded, though {value} was {once}",
-                    self.teller.op(first.op).process,
-                    self.teller.noun(first.op),
-                    self.teller.op(second.op).process,
-                    self.teller.noun(second.op),
+                    self.explainer.op(first.op).process,
+                    self.explainer.noun(first.op),
+                    self.explainer.op(second.op).process,
+                    self.explainer.noun(second.op),
                 );
                 return Some((AnomalyClass::DoubleCas, reason));
             }
@@ -221,12 +221,12 @@ impl<'a> Case<'a> {
             .filter(|op| op.end < self.culprit.start && self.is_after(op, value))
             .min_by_key(|op| op.end)?;
         let (what, write) = (
-            self.teller.sentence(self.culprit.op),
-            self.teller.noun(overwrite.op),
+            self.explainer.sentence(self.culprit.op),
+            self.explainer.noun(overwrite.op),
         );
-        let gap = self.teller.gap(overwrite.op, self.culprit.op);
-        let short = self.teller.short(self.culprit.op);
-        let seen = self.teller.seen(self.culprit.op).flatten();
+        let gap = self.explainer.gap(overwrite.op, self.culprit.op);
+        let short = self.explainer.short(self.culprit.op);
+        let seen = self.explainer.seen(self.culprit.op).flatten();
         let stale = match seen {
             Some(Value(seen)) => format!(
                 "{what}, but {seen} was overwritten by {write}, which returned {gap} before {short} began"
@@ -243,11 +243,16 @@ impl<'a> Case<'a> {
     /// the written value. If operations name their nodes, every node must have responded that way, because an isolated
     /// one can serve stale data for a long time. The write may then have been seen earlier.
     fn left_no_trace(&self, write: &KeyOp) -> bool {
-        let seen = |op: &KeyOp| self.teller.seen(op.op);
+        let seen = |op: &KeyOp| self.explainer.seen(op.op);
         let (Some(lost), culprit) = (self.written(write), seen(&self.culprit)) else {
             return false;
         };
-        let observers = || self.whole.ops.iter().filter(|op| op.effect.observes().is_some());
+        let observers = || {
+            self.all_ops
+                .ops
+                .iter()
+                .filter(|op| op.effect.observes().is_some())
+        };
         let last_seen = observers()
             .filter(|op| seen(op) == Some(Some(lost)))
             .map(|op| op.end)
@@ -255,16 +260,16 @@ impl<'a> Case<'a> {
         let gone_since = write.end.max(last_seen.unwrap_or(0));
         let after = || observers().filter(|op| op.start > write.end && seen(op) != Some(Some(lost)));
         let agree = after().all(|op| seen(op) == culprit && op.start > gone_since);
-        let asked: BTreeSet<NodeName> = after().filter_map(|op| self.teller.op(op.op).node).collect();
-        let is_everywhere = match asked.is_empty() {
+        let queried: BTreeSet<NodeName> = after().filter_map(|op| self.explainer.op(op.op).node).collect();
+        let is_everywhere = match queried.is_empty() {
             true => last_seen.is_none(),
-            false => asked.len() == self.teller.history.nodes.len(),
+            false => queried.len() == self.explainer.history.nodes.len(),
         };
         agree && is_everywhere && after().count() >= 2
     }
 
     fn written(&self, op: &KeyOp) -> Option<Value> {
-        match self.teller.op(op.op).action {
+        match self.explainer.op(op.op).action {
             Action::Write { value } | Action::Cas { to: value, .. } => Some(value),
             Action::Read => None,
         }
@@ -312,17 +317,17 @@ impl<'a> Case<'a> {
             if !self.ops().filter(touches).any(|op| self.is_after(op, value)) {
                 continue;
             }
-            let first = self.teller.sentence(before.op);
+            let first = self.explainer.sentence(before.op);
             let (old, new) = (
-                Shown(self.teller.seen(self.culprit.op)?),
-                Shown(self.teller.seen(before.op)?),
+                Shown(self.explainer.seen(self.culprit.op)?),
+                Shown(self.explainer.seen(before.op)?),
             );
             let reason = format!(
                 "{}, {} after {first}, though {new} is newer than {old}",
-                self.teller.sentence(self.culprit.op),
-                self.teller.gap(before.op, self.culprit.op),
+                self.explainer.sentence(self.culprit.op),
+                self.explainer.gap(before.op, self.culprit.op),
             );
-            return Some((self.teller.regression(before.op, self.culprit.op), reason));
+            return Some((self.explainer.regression(before.op, self.culprit.op), reason));
         }
         None
     }
@@ -346,15 +351,15 @@ impl<'a> Case<'a> {
                 .pairs()
                 .find(|(c, d)| precedes(c, d) && block(c) == block(b) && block(d) == block(a));
             let Some((c, d)) = back else { continue };
-            let noun = |op: &KeyOp| self.teller.noun(op.op);
+            let noun = |op: &KeyOp| self.explainer.noun(op.op);
             let reason = format!(
                 "{} returned {} before {} began, and {} returned {} before {} began: so the values of {} and {} \
                  would each have to come before the other",
                 noun(a),
-                self.teller.gap(a.op, b.op),
+                self.explainer.gap(a.op, b.op),
                 noun(b),
                 noun(c),
-                self.teller.gap(c.op, d.op),
+                self.explainer.gap(c.op, d.op),
                 noun(d),
                 noun(a),
                 noun(b),
@@ -382,7 +387,7 @@ impl<'a> Case<'a> {
     fn no_linearization(&self) -> Finding {
         let reason = format!(
             "{}, which no order of the {} ops shown explains",
-            self.teller.sentence(self.culprit.op),
+            self.explainer.sentence(self.culprit.op),
             self.part.ops.len(),
         );
         (AnomalyClass::NoLinearization, reason)

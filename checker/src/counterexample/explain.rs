@@ -40,7 +40,7 @@ pub(crate) fn explain(
             witnesses.iter().map(|w| part(key, w)).chain(earliest).collect()
         }
         Decision::Culprit(op) => vec![prefix(key, *op)],
-        Decision::Linearizable | Decision::GaveUp(_) => Vec::new(),
+        Decision::Linearizable | Decision::Unknown(_) => Vec::new(),
     };
     let count = u32::try_from(parts.len()).unwrap_or(u32::MAX);
     let mut best: Option<(Counterexample, KeyOps)> = None;
@@ -82,7 +82,7 @@ pub(crate) fn refuted_by(key: &KeyOps, decision: &Decision, bound: u64, budget: 
             shortest_prefix(key, bound.min(known), budget).map_or(known, |(time, ..)| time)
         }
         Decision::Culprit(op) => key.ops[*op as usize].end,
-        Decision::Linearizable | Decision::GaveUp(_) => u64::MAX,
+        Decision::Linearizable | Decision::Unknown(_) => u64::MAX,
     }
 }
 
@@ -95,7 +95,7 @@ fn shortest_prefix(key: &KeyOps, bound: u64, budget: &Budget) -> Option<(u64, Ke
         .collect();
     returns.sort_by_ints(end);
     let (mut low, mut high, mut found) = (0, returns.len(), None);
-    while low < high && budget.look().is_ok() {
+    while low < high && budget.check_deadline().is_ok() {
         // Most keys have no violation within the bound, which the longest prefix shows.
         let middle = if found.is_none() {
             high - 1
@@ -104,8 +104,8 @@ fn shortest_prefix(key: &KeyOps, bound: u64, budget: &Budget) -> Option<(u64, Ke
         };
         let cut = prefix(key, returns[middle]);
         match zones::check(&cut) {
-            zones::Answer::NotApplicable | zones::Answer::Linearizable => low = middle + 1,
-            zones::Answer::Violations(witnesses) => {
+            zones::ZoneResult::NotApplicable | zones::ZoneResult::Linearizable => low = middle + 1,
+            zones::ZoneResult::Violations(witnesses) => {
                 (found, high) = (Some((end(&returns[middle]), cut, witnesses)), middle);
             }
         }
@@ -144,7 +144,7 @@ fn assess(
     shrunk: &Shrunk,
     budget: &Budget,
 ) -> Result<Counterexample, UnknownReason> {
-    let Shrunk { ops: part, spent } = shrunk;
+    let Shrunk { ops: part, exceeded } = shrunk;
     let verified = verify(part, budget).ok_or(UnknownReason::Disagreement { key: key.key })?;
     let Verified {
         by: verified_by,
@@ -155,8 +155,10 @@ fn assess(
     if verified_by.is_empty() {
         reason.push_str(UNVERIFIED);
     }
-    if let Some(spent) = spent {
-        reason.push_str(&format!(" (the counterexample was not shrunk further: {spent})"));
+    if let Some(exceeded) = exceeded {
+        reason.push_str(&format!(
+            " (the counterexample was not shrunk further: {exceeded})"
+        ));
     }
     let culprit = part.ops[culprit].op as usize;
     let ops = evidence(history, key, part);
@@ -170,7 +172,7 @@ fn assess(
         culprit: history.index_of(culprit),
         reason,
         ops,
-        minimal: spent.is_none(),
+        minimal: exceeded.is_none(),
         verified_by,
         proof: None,
         dead,
@@ -196,14 +198,14 @@ fn verify(part: &KeyOps, budget: &Budget) -> Option<Verified> {
     let second = || budget.within(VERIFY_TIME).of_bytes(VERIFY_MEMORY_BYTES);
     let mut by = Vec::new();
     match zones::check(part) {
-        zones::Answer::Linearizable => return None,
-        zones::Answer::Violations(_) => by.push(Algorithm::Zones),
-        zones::Answer::NotApplicable => {}
+        zones::ZoneResult::Linearizable => return None,
+        zones::ZoneResult::Violations(_) => by.push(Algorithm::Zones),
+        zones::ZoneResult::NotApplicable => {}
     }
     let (mut culprit, mut dead) = (None, Vec::new());
     match frontier::search(&Register, &register_ops(part), &first, true) {
-        Ok(frontier::Answer::Linearizable(_)) => return None,
-        Ok(frontier::Answer::Stuck(stuck)) => {
+        Ok(frontier::SearchResult::Linearizable(_)) => return None,
+        Ok(frontier::SearchResult::Stuck(stuck)) => {
             by.push(Algorithm::Frontier);
             culprit = Some(stuck.culprit as usize);
             dead = stuck.dead.into_iter().map(|(_, order)| order).collect();

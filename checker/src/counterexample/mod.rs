@@ -14,7 +14,7 @@ mod steps;
 pub use anomaly::{AnomalyClass, UnknownAnomaly};
 pub(crate) use explain::{explain, refuted_by};
 pub use prose::duration;
-pub(crate) use prose::{Teller, gap};
+pub(crate) use prose::{Explainer, gap};
 pub use steps::StepInWords;
 
 use serde::{Deserialize, Serialize};

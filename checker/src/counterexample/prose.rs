@@ -5,11 +5,11 @@ use crate::history::{Action, History, Op, Outcome, Value};
 
 /// Describes the operations of a history, given by position.
 #[derive(Clone, Copy)]
-pub(crate) struct Teller<'a> {
+pub(crate) struct Explainer<'a> {
     pub(crate) history: &'a History,
 }
 
-impl<'a> Teller<'a> {
+impl<'a> Explainer<'a> {
     /// The anomaly of a `later` read that saw less than an `earlier` one. Monotonic reads are a guarantee for one process.
     pub(super) fn regression(self, earlier: u32, later: u32) -> super::AnomalyClass {
         match self.op(earlier).process == self.op(later).process {
@@ -42,7 +42,7 @@ impl<'a> Teller<'a> {
     }
 
     /// The same where the process was named before: "it read 4", "its cas 4 -> 5 succeeded".
-    pub(crate) fn deed(self, position: u32) -> String {
+    pub(crate) fn describe_action(self, position: u32) -> String {
         let sentence = self.sentence(position);
         let named = format!("process {}", self.op(position).process);
         match sentence.strip_prefix(&named) {
@@ -122,7 +122,7 @@ mod tests {
     use super::duration;
 
     #[test]
-    fn durations_have_two_or_three_digits_that_matter() {
+    fn durations_have_two_or_three_significant_digits() {
         let shown: Vec<String> = [
             0,
             999,

@@ -22,8 +22,8 @@ pub(super) fn prune(key: &KeyOps, shrunk: Shrunk, limits: &Budget) -> Shrunk {
     let kept = as_in(key, &shrunk.ops);
     // An impossible response is a counterexample by itself, and a part whose shrinking hit a limit is too long to
     // prune.
-    let is_one_answer = kept.iter().any(|op| op.effect == Effect::Never);
-    if shrunk.spent.is_some() || is_one_answer {
+    let has_impossible_result = kept.iter().any(|op| op.effect == Effect::Never);
+    if shrunk.exceeded.is_some() || has_impossible_result {
         return shrunk;
     }
     let mut pruner = Pruner {
@@ -31,10 +31,10 @@ pub(super) fn prune(key: &KeyOps, shrunk: Shrunk, limits: &Budget) -> Shrunk {
         kept,
         limits: limits.clone().of_bytes(MEMORY_BYTES),
     };
-    let spent = pruner.run().err();
+    let exceeded = pruner.run().err();
     Shrunk {
         ops: pruner.part(&pruner.kept).compact(),
-        spent,
+        exceeded,
     }
 }
 

@@ -3,28 +3,38 @@
 //! The culprit saw a value after the register had held another one, so an update must have restored it. The reason excludes each
 //! update that could have.
 
-use super::{AnomalyClass, Shown, Teller};
+use super::{AnomalyClass, Explainer, Shown};
 use crate::history::Outcome;
-use crate::ledger::shown;
 use crate::lower::{KeyOp, NIL};
+use crate::write_index::shown;
 
 /// A reason names at most this many updates.
 const NAMED_MAX: usize = 3;
 
 /// The class and reason of a violation by these `ops`; `None` if the culprit saw no value or no earlier op contradicts it.
-pub(super) fn classify(teller: Teller<'_>, ops: &[KeyOp], culprit: &KeyOp) -> Option<(AnomalyClass, String)> {
+pub(super) fn classify(
+    explainer: Explainer<'_>,
+    ops: &[KeyOp],
+    culprit: &KeyOp,
+) -> Option<(AnomalyClass, String)> {
     let other = last_other(ops, culprit)?;
-    let (seen, updates) = (Shown(teller.seen(culprit.op)?), sources(ops, culprit));
-    let name = |op: &KeyOp| format!("process {}'s {}", teller.op(op.op).process, teller.noun(op.op));
+    let (seen, updates) = (Shown(explainer.seen(culprit.op)?), sources(ops, culprit));
+    let name = |op: &KeyOp| {
+        format!(
+            "process {}'s {}",
+            explainer.op(op.op).process,
+            explainer.noun(op.op)
+        )
+    };
     let start = format!(
         "{} after {} had returned",
-        teller.sentence(culprit.op),
-        teller.noun(other.op)
+        explainer.sentence(culprit.op),
+        explainer.noun(other.op)
     );
     let class = match other.effect.writes() {
         _ if culprit.effect.writes().is_some() => AnomalyClass::NoLinearization,
         Some(_) => AnomalyClass::StaleRead,
-        None => teller.regression(other.op, culprit.op),
+        None => explainer.regression(other.op, culprit.op),
     };
     if updates.is_empty() {
         return Some((
@@ -46,11 +56,11 @@ pub(super) fn classify(teller: Teller<'_>, ops: &[KeyOp], culprit: &KeyOp) -> Op
             return Some(format!(
                 "{} took effect earlier, because {} saw it",
                 name(update),
-                teller.noun(earlier.op)
+                explainer.noun(earlier.op)
             ));
         }
         update.effect.observes().filter(|from| !held.contains(from))?;
-        let expected = Shown(teller.seen(update.op)?);
+        let expected = Shown(explainer.seen(update.op)?);
         Some(format!(
             "{} required {expected}, which the register cannot have held in that time",
             name(update)
@@ -67,8 +77,8 @@ pub(super) fn classify(teller: Teller<'_>, ops: &[KeyOp], culprit: &KeyOp) -> Op
         return Some((AnomalyClass::NoLinearization, reason));
     };
     // A value is stale only if the register certainly held it before.
-    let overwrite = teller.op(other.op);
-    let was_held = teller.history.ops.iter().any(|op| {
+    let overwrite = explainer.op(other.op);
+    let was_held = explainer.history.ops.iter().any(|op| {
         op.key == overwrite.key
             && op.outcome == Outcome::Ok
             && op.end_ns() < overwrite.invoked_ns

@@ -19,17 +19,20 @@ impl Counterexample {
     /// remains a cas, because a read mode can be wrong while updates are correct.
     #[must_use]
     pub fn shape(&self) -> String {
-        let deeds = self.ops.iter();
-        let mut deeds: Vec<Deed> = deeds
-            .map(|evidence| Deed::new(evidence, evidence.index == self.culprit))
+        let op_shapes = self.ops.iter();
+        let mut op_shapes: Vec<OpShape> = op_shapes
+            .map(|evidence| OpShape::new(evidence, evidence.index == self.culprit))
             .collect();
-        let of_nil = deeds.iter().filter(|deed| deed.value == Some(None));
-        let of_nil: BTreeSet<Key> = of_nil.map(|deed| deed.key).collect();
-        deeds.extend(of_nil.into_iter().map(Deed::initial));
+        let of_nil = op_shapes.iter().filter(|op_shape| op_shape.value == Some(None));
+        let of_nil: BTreeSet<Key> = of_nil.map(|op_shape| op_shape.key).collect();
+        op_shapes.extend(of_nil.into_iter().map(OpShape::initial));
         let mut seen = Vec::new();
-        let groups = groups(without_witnesses(&deeds)).into_iter().map(|group| {
-            let told: Vec<String> = group.iter().map(|deed| tell(deed, &mut seen)).collect();
-            told.join(BESIDE)
+        let groups = groups(without_witnesses(&op_shapes)).into_iter().map(|group| {
+            let described: Vec<String> = group
+                .iter()
+                .map(|op_shape| describe(op_shape, &mut seen))
+                .collect();
+            described.join(BESIDE)
         });
         groups.collect::<Vec<String>>().join(BEFORE)
     }
@@ -37,7 +40,7 @@ impl Counterexample {
 
 /// The normalized form of an operation.
 #[derive(Clone, Debug)]
-struct Deed {
+struct OpShape {
     is_culprit: bool,
     verb: &'static str,
     key: Key,
@@ -49,7 +52,7 @@ struct Deed {
     end: u64,
 }
 
-impl Deed {
+impl OpShape {
     fn new(evidence: &EvidenceOp, is_culprit: bool) -> Self {
         let op = &evidence.op;
         let (verb, value) = match (op.action, op.outcome) {
@@ -96,15 +99,20 @@ impl Deed {
 }
 
 /// Removes reads of written values, except the culprit, and uses each to bound the end of its write.
-fn without_witnesses(deeds: &[Deed]) -> Vec<Deed> {
-    let (witnesses, mut left): (Vec<Deed>, Vec<Deed>) = deeds.iter().cloned().partition(|deed| {
-        let is_written = || deeds.iter().any(|other| other.writes(deed.key, deed.value));
-        deed.verb == "read" && !deed.is_culprit && is_written()
-    });
+fn without_witnesses(op_shapes: &[OpShape]) -> Vec<OpShape> {
+    let (witnesses, mut left): (Vec<OpShape>, Vec<OpShape>) =
+        op_shapes.iter().cloned().partition(|op_shape| {
+            let is_written = || {
+                op_shapes
+                    .iter()
+                    .any(|other| other.writes(op_shape.key, op_shape.value))
+            };
+            op_shape.verb == "read" && !op_shape.is_culprit && is_written()
+        });
     for witness in witnesses {
         let write = left
             .iter_mut()
-            .find(|deed| deed.writes(witness.key, witness.value));
+            .find(|op_shape| op_shape.writes(witness.key, witness.value));
         if let Some(write) = write {
             write.end = write.end.min(witness.end);
         }
@@ -114,23 +122,27 @@ fn without_witnesses(deeds: &[Deed]) -> Vec<Deed> {
 
 /// Groups operations that have no completion between their invocations, so that their order is arbitrary. Each group is
 /// sorted by operation type.
-fn groups(deeds: Vec<Deed>) -> Vec<Vec<Deed>> {
-    let mut ends: Vec<u64> = deeds.iter().map(|deed| deed.end).collect();
+fn groups(op_shapes: Vec<OpShape>) -> Vec<Vec<OpShape>> {
+    let mut ends: Vec<u64> = op_shapes.iter().map(|op_shape| op_shape.end).collect();
     ends.sort_unstable();
-    let mut groups: BTreeMap<usize, Vec<Deed>> = BTreeMap::new();
-    for deed in deeds {
-        let returned_before = ends.partition_point(|end| *end < deed.start);
-        groups.entry(returned_before).or_default().push(deed);
+    let mut groups: BTreeMap<usize, Vec<OpShape>> = BTreeMap::new();
+    for op_shape in op_shapes {
+        let returned_before = ends.partition_point(|end| *end < op_shape.start);
+        groups.entry(returned_before).or_default().push(op_shape);
     }
     // Among equal types, those whose values later operations use come first.
     let mut later = Vec::new();
-    let mut sorted: Vec<Vec<Deed>> = Vec::new();
+    let mut sorted: Vec<Vec<OpShape>> = Vec::new();
     for mut group in Vec::from_iter(groups.into_values()).into_iter().rev() {
-        group.sort_by_key(|deed| {
-            let seen = later.iter().position(|value| *value == deed.value);
-            (deed.end == u64::MAX, deed.verb, seen.unwrap_or(usize::MAX))
+        group.sort_by_key(|op_shape| {
+            let seen = later.iter().position(|value| *value == op_shape.value);
+            (
+                op_shape.end == u64::MAX,
+                op_shape.verb,
+                seen.unwrap_or(usize::MAX),
+            )
         });
-        later.extend(group.iter().map(|deed| deed.value));
+        later.extend(group.iter().map(|op_shape| op_shape.value));
         sorted.push(group);
     }
     sorted.reverse();
@@ -138,18 +150,18 @@ fn groups(deeds: Vec<Deed>) -> Vec<Vec<Deed>> {
 }
 
 /// Formats an operation, naming its value by first appearance: `a` to `z`, then `a1`, ...
-fn tell(deed: &Deed, seen: &mut Vec<(Key, Option<Value>)>) -> String {
-    let Some(value) = deed.value else {
-        return format!("{} ?", deed.verb);
+fn describe(op_shape: &OpShape, seen: &mut Vec<(Key, Option<Value>)>) -> String {
+    let Some(value) = op_shape.value else {
+        return format!("{} ?", op_shape.verb);
     };
-    let value = (deed.key, value);
+    let value = (op_shape.key, value);
     let at = seen.iter().position(|known| *known == value).unwrap_or_else(|| {
         seen.push(value);
         seen.len() - 1
     });
     let letter = char::from(b'a' + (at % 26) as u8);
     match at / 26 {
-        0 => format!("{} {letter}", deed.verb),
-        round => format!("{} {letter}{round}", deed.verb),
+        0 => format!("{} {letter}", op_shape.verb),
+        round => format!("{} {letter}{round}", op_shape.verb),
     }
 }

@@ -26,7 +26,7 @@ const PRUNED_OPS_MAX: usize = 16;
 pub(super) struct Shrunk {
     pub(super) ops: KeyOps,
     /// The limit that stopped the shrinking early, if any.
-    pub(super) spent: Option<Spent>,
+    pub(super) exceeded: Option<Spent>,
 }
 
 /// The part of `key` up to the end of its op `culprit`.
@@ -47,14 +47,14 @@ pub(super) fn shrink(ops: KeyOps, limits: &Budget) -> Shrunk {
     let mut shrinker = Shrinker {
         ops,
         limits: limits.clone().of_bytes(MEMORY_BYTES),
-        spent: None,
+        exceeded: None,
     };
     if shrinker.ops.ops.len() >= FOCUSED_OPS_MIN {
         shrinker.focus();
     }
-    while !needs_only_pruning(&shrinker.ops) && shrinker.round() && shrinker.spent.is_none() {}
+    while !needs_only_pruning(&shrinker.ops) && shrinker.round() && shrinker.exceeded.is_none() {}
     Shrunk {
-        spent: shrinker.spent,
+        exceeded: shrinker.exceeded,
         ops: shrinker.ops,
     }
 }
@@ -72,12 +72,12 @@ fn needs_only_pruning(key: &KeyOps) -> bool {
 struct Shrinker {
     ops: KeyOps,
     limits: Budget,
-    spent: Option<Spent>,
+    exceeded: Option<Spent>,
 }
 
 /// A candidate for removal.
 #[derive(Clone, Copy)]
-enum Spare {
+enum Removal {
     /// The pure operation at this position in the history.
     Pure(u32),
     /// The value.
@@ -115,30 +115,30 @@ impl Shrinker {
             .ops
             .iter()
             .filter(|op| op.effect.is_pure())
-            .map(|op| Spare::Pure(op.op))
+            .map(|op| Removal::Pure(op.op))
             .collect();
-        self.spare(pure);
-        self.spare(values(&self.ops).into_iter().map(Spare::Value).collect());
+        self.try_remove(pure);
+        self.try_remove(values(&self.ops).into_iter().map(Removal::Value).collect());
         self.cut_chains();
         self.ops.ops.len() < before
     }
 
     /// Removes candidates in chunks of decreasing size (Zeller and Hildebrandt's ddmin, TSE 2002).
-    fn spare(&mut self, mut spares: Vec<Spare>) {
-        let mut bunch = spares.len().div_ceil(2);
-        while bunch > 0 {
+    fn try_remove(&mut self, mut removals: Vec<Removal>) {
+        let mut chunk_len = removals.len().div_ceil(2);
+        while chunk_len > 0 {
             let mut kept = Vec::new();
-            for spare in spares.chunks(bunch) {
-                if self.spent.is_some() {
+            for try_remove in removals.chunks(chunk_len) {
+                if self.exceeded.is_some() {
                     return;
                 }
-                let candidate = without(&self.ops, spare);
+                let candidate = without(&self.ops, try_remove);
                 if !self.accept(candidate) {
-                    kept.extend_from_slice(spare);
+                    kept.extend_from_slice(try_remove);
                 }
             }
-            spares = kept;
-            bunch = if bunch == 1 { 0 } else { bunch.div_ceil(2) };
+            removals = kept;
+            chunk_len = if chunk_len == 1 { 0 } else { chunk_len.div_ceil(2) };
         }
     }
 
@@ -154,14 +154,14 @@ impl Shrinker {
             })
             .collect();
         for (position, from, to) in cas {
-            if self.spent.is_some() {
+            if self.exceeded.is_some() {
                 return;
             }
             let mut candidate = self.ops.clone();
             for op in candidate.ops.iter_mut().filter(|op| op.op == position) {
                 op.effect = Effect::Write(to);
             }
-            let candidate = without(&candidate, &[Spare::Value(from)]);
+            let candidate = without(&candidate, &[Removal::Value(from)]);
             self.accept(candidate);
         }
     }
@@ -171,12 +171,12 @@ impl Shrinker {
         if candidate.ops.len() == self.ops.ops.len() {
             return false;
         }
-        if let Err(spent) = self.limits.spend_steps(candidate.ops.len(), 0) {
-            self.spent = Some(spent);
+        if let Err(exceeded) = self.limits.spend_steps(candidate.ops.len(), 0) {
+            self.exceeded = Some(exceeded);
             return false;
         }
         let is_evidence =
-            is_evidence(&candidate, &self.limits).inspect_err(|spent| self.spent = Some(*spent));
+            is_evidence(&candidate, &self.limits).inspect_err(|exceeded| self.exceeded = Some(*exceeded));
         if is_evidence == Ok(true) {
             self.ops = candidate;
         }
@@ -211,15 +211,15 @@ fn values(key: &KeyOps) -> Vec<u32> {
 }
 
 /// `key` without these, or `None` if they cannot be removed.
-fn without(key: &KeyOps, spares: &[Spare]) -> Option<KeyOps> {
-    let mut spared = vec![false; key.values as usize];
+fn without(key: &KeyOps, removals: &[Removal]) -> Option<KeyOps> {
+    let mut removed = vec![false; key.values as usize];
     let mut positions: Vec<u32> = Vec::new();
     let mut any_value = false;
-    for spare in spares {
-        match spare {
-            Spare::Pure(position) => positions.push(*position),
-            Spare::Value(value) => {
-                spared[*value as usize] = true;
+    for try_remove in removals {
+        match try_remove {
+            Removal::Pure(position) => positions.push(*position),
+            Removal::Value(value) => {
+                removed[*value as usize] = true;
                 any_value = true;
             }
         }
@@ -229,11 +229,11 @@ fn without(key: &KeyOps, spares: &[Spare]) -> Option<KeyOps> {
         if key.ops.iter().any(|op| matches!(op.effect, Effect::NotHeld(_))) {
             return None;
         }
-        close(key, &mut spared);
+        close(key, &mut removed);
     }
     let touches = |effect: Effect| {
-        effect.observes().is_some_and(|v| spared[v as usize])
-            || effect.writes().is_some_and(|v| spared[v as usize])
+        effect.observes().is_some_and(|v| removed[v as usize])
+            || effect.writes().is_some_and(|v| removed[v as usize])
     };
     let mut rest = key.clone();
     rest.ops
@@ -242,16 +242,16 @@ fn without(key: &KeyOps, spares: &[Spare]) -> Option<KeyOps> {
 }
 
 /// Adds the values that cas operations derived from the removed ones.
-fn close(key: &KeyOps, spared: &mut [bool]) {
+fn close(key: &KeyOps, removed: &mut [bool]) {
     let mut grown = true;
     while grown {
         grown = false;
         for op in &key.ops {
             if let Effect::Cas { from, to } = op.effect
-                && spared[from as usize]
-                && !spared[to as usize]
+                && removed[from as usize]
+                && !removed[to as usize]
             {
-                spared[to as usize] = true;
+                removed[to as usize] = true;
                 grown = true;
             }
         }
@@ -260,7 +260,7 @@ fn close(key: &KeyOps, spared: &mut [bool]) {
 
 #[cfg(test)]
 mod tests {
-    use super::{Spare, focused, prefix, values, without};
+    use super::{Removal, focused, prefix, values, without};
     use crate::budget::Budget;
     use crate::lower::{Effect, KeyOps, split};
     use crate::testing::generate::{Choices, Shape, linearizable};
@@ -274,7 +274,7 @@ mod tests {
     /// No shrinking step makes a linearizable history non-linearizable, so a violation in the result is also one in the
     /// original.
     #[test]
-    fn a_linearizable_history_can_spare_whatever_shrinking_leaves_out() {
+    fn shrinking_preserves_linearizability() {
         let mut steps = 0_u64;
         for seed in 0..cases(2_000) {
             let mut choices = Choices::new(seed + (1 << 43));
@@ -292,14 +292,16 @@ mod tests {
                 let mut next = key.clone();
                 let written = values(&key);
                 match choices.below(5) {
-                    0 if op.effect.is_pure() => next = without(&key, &[Spare::Pure(op.op)]).expect("is pure"),
+                    0 if op.effect.is_pure() => {
+                        next = without(&key, &[Removal::Pure(op.op)]).expect("is pure")
+                    }
                     1 if !op.is_optional() => {
                         let at = key.ops.iter().position(|o| o.op == op.op).expect("is there");
                         next = prefix(&key, at as u32);
                     }
                     2 if !written.is_empty() => {
                         let value = written[choices.below(written.len() as u64) as usize];
-                        next = without(&key, &[Spare::Value(value)]).unwrap_or(next);
+                        next = without(&key, &[Removal::Value(value)]).unwrap_or(next);
                     }
                     4 => next = focused(&key, [0; 2].map(|_| choices.below(key.values.into()) as u32)),
                     3 => {

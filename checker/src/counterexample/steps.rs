@@ -1,6 +1,6 @@
 //! Explaining a cycle of ordering constraints.
 
-use super::{Counterexample, Shown, Teller};
+use super::{Counterexample, Explainer, Shown};
 use crate::certificate::{Cycle, Proof, Relation, Step};
 use crate::history::{History, OpIndex};
 
@@ -27,16 +27,16 @@ impl Counterexample {
         let Some(Proof::Cycle(cycle)) = &self.proof else {
             return Vec::new();
         };
-        let mut told = Told {
-            teller: Teller { history: of },
+        let mut writer = StepWriter {
+            explainer: Explainer { history: of },
             cycle,
-            is_told: vec![false; cycle.steps.len()],
+            is_described: vec![false; cycle.steps.len()],
             lines: Vec::new(),
         };
         for step in &cycle.cycle {
-            told.tell(*step, 0);
+            writer.explain(*step, 0);
         }
-        told.lines
+        writer.lines
     }
 
     /// The cycle on one line: `write 5 → returned before → the read of 4 by process 3 → saw what was overwritten by →
@@ -46,8 +46,8 @@ impl Counterexample {
         let Some(Proof::Cycle(cycle)) = &self.proof else {
             return None;
         };
-        let teller = Teller { history: of };
-        let noun = |op: u32| teller.noun(of.position_of(OpIndex(op)));
+        let explainer = Explainer { history: of };
+        let noun = |op: u32| explainer.noun(of.position_of(OpIndex(op)));
         let mut line = String::new();
         let mut steps = cycle
             .cycle
@@ -75,15 +75,15 @@ fn phrase(relation: Relation) -> &'static str {
     }
 }
 
-struct Told<'a> {
-    teller: Teller<'a>,
+struct StepWriter<'a> {
+    explainer: Explainer<'a>,
     cycle: &'a Cycle,
-    is_told: Vec<bool>,
+    is_described: Vec<bool>,
     lines: Vec<StepInWords>,
 }
 
-impl Told<'_> {
-    fn tell(&mut self, number: u32, depth: usize) {
+impl StepWriter<'_> {
+    fn explain(&mut self, number: u32, depth: usize) {
         let step = &self.cycle.steps[number as usize];
         self.lines.push(StepInWords {
             depth,
@@ -92,23 +92,23 @@ impl Told<'_> {
             relation: step.relation,
             text: self.text(step),
         });
-        if !std::mem::replace(&mut self.is_told[number as usize], true) {
+        if !std::mem::replace(&mut self.is_described[number as usize], true) {
             for reason in &step.because {
-                self.tell(*reason, depth + 1);
+                self.explain(*reason, depth + 1);
             }
         }
     }
 
     fn text(&self, step: &Step) -> String {
-        let position = |op: u32| self.teller.history.position_of(OpIndex(op));
-        let noun = |op: u32| self.teller.noun(position(op));
+        let position = |op: u32| self.explainer.history.position_of(OpIndex(op));
+        let noun = |op: u32| self.explainer.noun(position(op));
         let (before, after) = (noun(step.before), noun(step.after));
-        let gap = || self.teller.gap(position(step.before), position(step.after));
+        let gap = || self.explainer.gap(position(step.before), position(step.after));
         let reason = |number: &u32| &self.cycle.steps[*number as usize];
         match step.relation {
             Relation::RealTime => format!("{before} returned {} before {after} began", gap()),
             Relation::Session => {
-                let process = self.teller.op(position(step.before)).process;
+                let process = self.explainer.op(position(step.before)).process;
                 format!(
                     "{before} returned {} before {after} began, both of process {process}",
                     gap()
@@ -116,7 +116,7 @@ impl Told<'_> {
             }
             Relation::WriteRead => format!("{after} saw what only {before} wrote"),
             Relation::ReadWrite => {
-                let seen = Shown(self.teller.seen(position(step.before)).flatten());
+                let seen = Shown(self.explainer.seen(position(step.before)).flatten());
                 match step.because.first() {
                     None => format!("{before} saw {seen}, which exists only before {after}"),
                     Some(first) => format!(

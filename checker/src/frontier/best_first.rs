@@ -142,7 +142,7 @@ impl<M: Model> Search<'_, M> {
                 self.queue
                     .push((score - PENALTY, Extension::Indeterminate, number));
             }
-            Extension::Concurrent => (dive.under_way(settled))
+            Extension::Concurrent => (dive.in_flight(settled))
                 .filter(|op| *op != next && may_help(op))
                 .for_each(step),
             Extension::Indeterminate => dive.available(settled).filter(may_help).for_each(step),

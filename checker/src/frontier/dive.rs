@@ -199,7 +199,7 @@ impl<'a, M: Model> Dive<'a, M> {
     }
 
     /// The completed operations that are not linearized, and that began before the next completion.
-    pub(super) fn under_way(&self, settled: usize) -> impl Iterator<Item = u32> {
+    pub(super) fn in_flight(&self, settled: usize) -> impl Iterator<Item = u32> {
         let end = self.next_end(settled);
         let next = |at: &u32| Some(self.after[*at as usize]);
         let ring = std::iter::successors(next(&(self.ops.len() as u32)), next);
@@ -219,7 +219,7 @@ impl<'a, M: Model> Dive<'a, M> {
     /// Whether it can be useful to linearize `op` before an operation that is in progress.
     pub(super) fn may_help(&self, state: u32, op: u32, settled: usize) -> bool {
         let action = |at: u32| self.ops[at as usize].op;
-        (self.under_way(settled)).any(|other| self.model.may_help(state, action(op), action(other)))
+        (self.in_flight(settled)).any(|other| self.model.may_help(state, action(op), action(other)))
     }
 
     pub(super) fn add_steps(&self, state: u32, op: u32, choices: &mut Choices) {
@@ -230,10 +230,10 @@ impl<'a, M: Model> Dive<'a, M> {
     /// The operations that can precede the one that completes next. Those that enable it come last, and among them the
     /// completed ones.
     fn others(&self, state: u32, settled: usize) -> Choices {
-        let wanted = self.returns[settled];
-        let action = self.ops[wanted as usize].op;
+        let goal = self.returns[settled];
+        let action = self.ops[goal as usize].op;
         let mut steps = Choices::new();
-        for at in self.under_way(settled).filter(|at| *at != wanted) {
+        for at in self.in_flight(settled).filter(|at| *at != goal) {
             self.add_steps(state, at, &mut steps);
         }
         let required = steps.len();

@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashMap;
 
-use super::table::{Field, Layout, Spot};
+use super::table::{BitPosition, Field, Layout};
 use super::{Model, TimedOp};
 use crate::lower::NEVER;
 
@@ -27,7 +27,7 @@ pub(super) struct LiveOp {
 
 impl LiveOp {
     /// The bit that is set until it is linearized.
-    pub(super) fn missing(&self, layout: Layout) -> Spot {
+    pub(super) fn missing(&self, layout: Layout) -> BitPosition {
         if self.traits.is_pure || self.traits.is_lazy {
             layout.pending(self.slot)
         } else {
@@ -36,8 +36,8 @@ impl LiveOp {
     }
 
     /// What its completion requires.
-    pub(super) fn wanted(&self, layout: Layout) -> Wanted {
-        Wanted {
+    pub(super) fn goal(&self, layout: Layout) -> Goal {
+        Goal {
             op: self.op,
             missing: self.missing(layout),
             taken: self.traits.is_lazy.then(|| layout.taken(self.slot)),
@@ -56,14 +56,14 @@ impl LiveOp {
 
 /// The completing operation, with its bits in a row.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wanted {
+pub(super) struct Goal {
     pub(super) op: u32,
-    missing: Spot,
+    missing: BitPosition,
     /// Set for a lazy operation.
-    taken: Option<Spot>,
+    taken: Option<BitPosition>,
 }
 
-impl Wanted {
+impl Goal {
     /// Whether the op can return: it was linearized, or can be hidden.
     pub(super) fn is_settled(self, row: &[u64]) -> bool {
         !self.missing.is_set(row)
@@ -150,7 +150,7 @@ impl Live {
         let counted = optional.iter().filter(|kind| kind.count > 0).count();
         let most = optional.iter().map(|kind| kind.count).max().unwrap_or(0);
         let field_bits = u32::BITS - most.leading_zeros() + 1;
-        let words = |wanted: bool, bits: usize| if wanted { bits.div_ceil(64) } else { 0 };
+        let words = |required: bool, bits: usize| if required { bits.div_ceil(64) } else { 0 };
         let layout = Layout {
             eager_words: words(traits.iter().any(|t| !t.is_pure && !t.is_lazy), width),
             // One more: see `Live::blind_end`.
@@ -185,7 +185,7 @@ impl Live {
     }
 
     /// The spare bit of the pending mask. It is set if an expansion ends with blind steps that nothing has observed.
-    pub(super) fn blind_end(&self) -> Spot {
+    pub(super) fn blind_end(&self) -> BitPosition {
         let bits = self.layout.pending_words * 64 - 1;
         self.layout
             .pending(u32::try_from(bits).expect("ops are counted by a u32"))

@@ -45,5 +45,5 @@ mod widening;
 pub(crate) use best_first::best_first;
 pub(crate) use dive::dive;
 pub(crate) use model::{Model, Register, TimedOp, register_ops};
-pub(crate) use search::Answer;
+pub(crate) use search::SearchResult;
 pub(crate) use widening::search;

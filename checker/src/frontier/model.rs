@@ -131,27 +131,30 @@ impl Model for Register {
 /// register did *not* hold, only a write can follow such a value, so the operation might as well not have
 /// happened.
 pub(crate) fn register_ops(key: &KeyOps) -> Vec<TimedOp<Effect>> {
-    let mut asked = vec![false; key.values as usize];
+    let mut is_observed = vec![false; key.values as usize];
     let mut any_not_held = false;
     for op in &key.ops {
         if let Effect::NotHeld(value) = op.effect {
             any_not_held = true;
-            asked[value as usize] = true;
+            is_observed[value as usize] = true;
         }
         if let Some(value) = op.effect.observes() {
-            asked[value as usize] = true;
+            is_observed[value as usize] = true;
         }
     }
     let other = key.values;
     let mut ops = Vec::with_capacity(key.ops.len());
     for (tag, op) in (0..).zip(&key.ops) {
-        let unasked = op.effect.writes().is_some_and(|value| !asked[value as usize]);
-        if unasked && op.is_optional() && !any_not_held {
+        let unobserved = op
+            .effect
+            .writes()
+            .is_some_and(|value| !is_observed[value as usize]);
+        if unobserved && op.is_optional() && !any_not_held {
             continue;
         }
         let effect = match op.effect {
-            Effect::Write(_) if unasked => Effect::Write(other),
-            Effect::Cas { from, .. } if unasked => Effect::Cas { from, to: other },
+            Effect::Write(_) if unobserved => Effect::Write(other),
+            Effect::Cas { from, .. } if unobserved => Effect::Cas { from, to: other },
             effect => effect,
         };
         ops.push(TimedOp {

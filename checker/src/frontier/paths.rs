@@ -118,7 +118,7 @@ mod tests {
     use super::{GARBAGE_MIN, Paths, START};
 
     #[test]
-    fn a_hidden_op_comes_right_before_what_hides_it() {
+    fn a_hidden_op_directly_precedes_the_op_that_hides_it() {
         let mut paths = Paths::new(true);
         let path = [1, 2, 3].iter().fold(START, |path, op| paths.extend(path, *op));
         let path = paths.hide(path, 4);
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn orders_survive_the_collection_of_garbage() {
+    fn orders_survive_garbage_collection() {
         let mut paths = Paths::new(true);
         let mut alive = [START, START];
         for op in 0..GARBAGE_MIN as u32 {

@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashSet;
 
-use super::live::{COST, Choice, Live, LiveOp, Wanted};
+use super::live::{COST, Choice, Goal, Live, LiveOp};
 use super::paths::{OPS_MAX, Paths, START};
 use super::table::{Layout, Precision, Table};
 use super::{Model, TimedOp};
@@ -12,7 +12,7 @@ use crate::sort::SortByInts;
 
 /// The result of the search. Operations are given by their tags, and orders only if they were requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub(crate) enum SearchResult {
     /// There is a linearization: this one.
     Linearizable(Vec<u32>),
     /// There is none.
@@ -39,11 +39,11 @@ const STATES_MAX: usize = 64;
 /// The maximum number of longest orders that are reported.
 const LONGEST_MAX: usize = 16;
 /// The total length of the orders from which those are chosen.
-const LOOKED_AT_OPS_MAX: usize = 4_000_000;
+const INSPECTED_OPS_MAX: usize = 4_000_000;
 
 /// One walk through a history.
 pub(super) struct Walk {
-    pub(super) answer: Answer,
+    pub(super) result: SearchResult,
     /// Whether a configuration was dropped that might have succeeded.
     pub(super) is_lossy: bool,
     /// How many configurations were expanded.
@@ -56,12 +56,12 @@ const SLACK: u64 = 3 * COST;
 /// It then uses optional ops only where no configuration survives without them.
 const SPARE_OPS: usize = 4;
 /// The widest beam does not rely on that, because a history may later need all of these writes.
-const SPARING_WIDTH_MAX: u8 = 10;
+const ECONOMICAL_WIDTH_MAX: u8 = 10;
 
 /// Walks through `ops`, which are in the order of their starts. With `trace` it reports orders.
 ///
 /// # Errors
-/// The limit that was reached, or [`Spent::Untold`] after `steps_max` steps.
+/// The limit that was reached, or [`Spent::Inconclusive`] after `steps_max` steps.
 pub(super) fn walk<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
@@ -88,7 +88,7 @@ pub(super) fn walk<M: Model>(
         }
         let completed = search.complete(op as usize);
         if !completed.inspect_err(|_| budget.reach(explained, count))? {
-            return Ok(search.ended(Answer::Stuck(Stuck {
+            return Ok(search.ended(SearchResult::Stuck(Stuck {
                 culprit: ops[op as usize].tag,
                 dead: search.dead(),
                 longest: match trace {
@@ -98,7 +98,7 @@ pub(super) fn walk<M: Model>(
             })));
         }
     }
-    Ok(search.ended(Answer::Linearizable(search.order(search.current_paths[0]))))
+    Ok(search.ended(SearchResult::Linearizable(search.order(search.current_paths[0]))))
 }
 
 struct Search<'a, M: Model> {
@@ -168,9 +168,9 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    fn ended(&self, answer: Answer) -> Walk {
+    fn ended(&self, result: SearchResult) -> Walk {
         Walk {
-            answer,
+            result,
             is_lossy: self.was_capped || self.next.is_lossy() || self.open.is_lossy(),
             steps: self.steps,
         }
@@ -197,10 +197,10 @@ impl<'a, M: Model> Search<'a, M> {
     /// The return of `op`: keeps what can have it linearized by now. False if nothing can.
     fn complete(&mut self, op: usize) -> Result<bool, Spent> {
         let live = self.live.find(op as u32);
-        let wanted = live.wanted(self.layout);
+        let goal = live.goal(self.layout);
         let stride = self.layout.stride();
-        if self.current.chunks_exact(stride).any(|row| !wanted.is_in(row)) {
-            self.expand_cheapest(wanted)?;
+        if self.current.chunks_exact(stride).any(|row| !goal.is_in(row)) {
+            self.expand_cheapest(goal)?;
             if self.next.len() == 0 {
                 // Keep the dead configurations for the report.
                 return Ok(false);
@@ -296,13 +296,13 @@ impl<'a, M: Model> Search<'a, M> {
     /// many, only the first are considered.
     fn longest(&self) -> Vec<(u32, Vec<u32>)> {
         let mut orders: Vec<(u32, Vec<u32>)> = Vec::new();
-        let mut room = LOOKED_AT_OPS_MAX;
+        let mut remaining = INSPECTED_OPS_MAX;
         for number in 0..self.open.len() {
-            let Some((row, path)) = self.open.row(number).filter(|_| room > 0) else {
+            let Some((row, path)) = self.open.row(number).filter(|_| remaining > 0) else {
                 continue;
             };
             let (state, order) = self.configuration(state(row), path);
-            room = room.saturating_sub(order.len().max(1));
+            remaining = remaining.saturating_sub(order.len().max(1));
             orders.push((state, order));
         }
         orders.sort_by_ints(|(state, order)| (std::cmp::Reverse(order.len()), *state));
@@ -310,22 +310,22 @@ impl<'a, M: Model> Search<'a, M> {
         let mut shown: FxHashSet<u32> = FxHashSet::default();
         let shows =
             |(_, order): &mut (u32, Vec<u32>)| order.iter().filter(|op| shown.insert(**op)).count() > 0;
-        let mut told: Vec<(u32, Vec<u32>)> = orders.extract_if(.., shows).collect();
-        if told.is_empty() {
+        let mut reported: Vec<(u32, Vec<u32>)> = orders.extract_if(.., shows).collect();
+        if reported.is_empty() {
             // Not even one op comes before the culprit.
-            told = orders;
+            reported = orders;
         }
-        told.truncate(LONGEST_MAX);
-        for op in told.iter_mut().flat_map(|(_, order)| order) {
+        reported.truncate(LONGEST_MAX);
+        for op in reported.iter_mut().flat_map(|(_, order)| order) {
             *op = self.ops[*op as usize].tag;
         }
-        told
+        reported
     }
 
     /// Expands. A beam first tries few optional ops, and more only if none of those configurations survives.
-    fn expand_cheapest(&mut self, wanted: Wanted) -> Result<(), Spent> {
+    fn expand_cheapest(&mut self, goal: Goal) -> Result<(), Spent> {
         let Precision::Beam(width) = self.precision else {
-            return self.expand(wanted);
+            return self.expand(goal);
         };
         let rows = self.current.chunks_exact(self.layout.stride());
         let row = rows
@@ -333,13 +333,13 @@ impl<'a, M: Model> Search<'a, M> {
             .expect("the search ends without configurations");
         let cheapest = self.layout.cost(row);
         let mut slack =
-            match width <= SPARING_WIDTH_MAX && self.live.has_spare(row, SPARE_OPS * usize::from(width)) {
+            match width <= ECONOMICAL_WIDTH_MAX && self.live.has_spare(row, SPARE_OPS * usize::from(width)) {
                 true => 0,
                 false => SLACK * (u64::from(width) + 1),
             };
         loop {
             (self.cost_max, self.is_capped) = (cheapest.saturating_add(slack), false);
-            self.expand(wanted)?;
+            self.expand(goal)?;
             if self.next.len() > 0 || !self.is_capped {
                 self.was_capped |= self.is_capped;
                 return Ok(());
@@ -348,17 +348,17 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Fills `next` with the configurations that are reachable from the current ones and have settled `wanted`. Each
+    /// Fills `next` with the configurations that are reachable from the current ones and have settled `goal`. Each
     /// path ends as soon as it has.
-    fn expand(&mut self, wanted: Wanted) -> Result<(), Spent> {
+    fn expand(&mut self, goal: Goal) -> Result<(), Spent> {
         self.next.clear();
         self.open.clear();
         let rows = self.current.chunks_exact(self.layout.stride());
         for (row, path) in rows.zip(&self.current_paths) {
-            if wanted.is_settled(row) {
+            if goal.is_settled(row) {
                 self.next.insert(row, *path);
             }
-            if !wanted.is_in(row) {
+            if !goal.is_in(row) {
                 self.open.insert(row, *path);
             }
         }
@@ -368,10 +368,10 @@ impl<'a, M: Model> Search<'a, M> {
             if let Some((stored, path)) = self.open.row(number) {
                 row.clear();
                 row.extend_from_slice(stored);
-                self.successors(&row, path, wanted);
+                self.successors(&row, path, goal);
                 self.steps += 1;
                 if self.steps > self.steps_max {
-                    return Err(Spent::Untold);
+                    return Err(Spent::Inconclusive);
                 }
                 self.budget.spend(self.bytes())?;
             }
@@ -382,7 +382,7 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     /// Applies every mutator that `row` allows and that may be of use, one at a time.
-    fn successors(&mut self, row: &[u64], path: u32, wanted: Wanted) {
+    fn successors(&mut self, row: &[u64], path: u32, goal: Goal) {
         let mut choices = std::mem::take(&mut self.choices);
         let can_spend = self.layout.cost(row) < self.cost_max;
         self.is_capped |= !can_spend;
@@ -392,7 +392,7 @@ impl<'a, M: Model> Search<'a, M> {
             // Rule 8.
             let is_awaited = self.is_awaited(row);
             choices.retain(|choice| match choice {
-                Choice::Required(live) if live.op == wanted.op => !is_blind_end,
+                Choice::Required(live) if live.op == goal.op => !is_blind_end,
                 _ => is_awaited,
             });
         }
@@ -400,7 +400,7 @@ impl<'a, M: Model> Search<'a, M> {
             let (Choice::Required(LiveOp { traits, .. }) | Choice::Optional(_, _, traits)) = choice;
             // Nothing has observed the value that it would overwrite, so that write can be hidden instead.
             if !(is_blind_end && traits.overwrites) {
-                self.apply(row, path, *choice, wanted);
+                self.apply(row, path, *choice, goal);
             }
         }
         self.choices = choices;
@@ -419,7 +419,7 @@ impl<'a, M: Model> Search<'a, M> {
         first.is_some_and(|(_, op)| self.model.may_reach(state(row), self.ops[op as usize].op))
     }
 
-    fn apply(&mut self, row: &[u64], path: u32, choice: Choice, wanted: Wanted) {
+    fn apply(&mut self, row: &[u64], path: u32, choice: Choice, goal: Goal) {
         let before = state(row);
         let model = self.model;
         let (Choice::Required(LiveOp { op, traits, .. }) | Choice::Optional(op, _, traits)) = choice;
@@ -464,10 +464,10 @@ impl<'a, M: Model> Search<'a, M> {
             let blind_end = self.live.blind_end();
             blind_end.clear(&mut successor);
             // An unobserved operation can be taken later, unless it completes now.
-            if wanted.is_settled(&successor) && (is_seen || op == wanted.op) {
+            if goal.is_settled(&successor) && (is_seen || op == goal.op) {
                 self.next.insert(&successor, path);
             }
-            if !wanted.is_in(&successor) {
+            if !goal.is_in(&successor) {
                 if !is_seen {
                     blind_end.set(&mut successor);
                 }

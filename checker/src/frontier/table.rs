@@ -40,12 +40,12 @@ pub(crate) enum Precision {
 
 /// A bit of a row: the word, and the bit in it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Spot {
+pub(super) struct BitPosition {
     pub(super) word: usize,
     pub(super) bit: u64,
 }
 
-impl Spot {
+impl BitPosition {
     fn new(first_word: usize, bit: u32) -> Self {
         Self {
             word: first_word + bit as usize / 64,
@@ -80,16 +80,16 @@ impl Layout {
         1 + self.eager_words
     }
 
-    pub(super) fn eager(slot: u32) -> Spot {
-        Spot::new(1, slot)
+    pub(super) fn eager(slot: u32) -> BitPosition {
+        BitPosition::new(1, slot)
     }
 
-    pub(super) fn pending(self, slot: u32) -> Spot {
-        Spot::new(self.group_words(), slot)
+    pub(super) fn pending(self, slot: u32) -> BitPosition {
+        BitPosition::new(self.group_words(), slot)
     }
 
-    pub(super) fn taken(self, slot: u32) -> Spot {
-        Spot::new(self.group_words() + self.pending_words, slot)
+    pub(super) fn taken(self, slot: u32) -> BitPosition {
+        BitPosition::new(self.group_words() + self.pending_words, slot)
     }
 
     /// The counter with this number.
@@ -141,7 +141,7 @@ pub(super) struct Table {
     /// Whether a row was dropped that no other dominates.
     is_lossy: bool,
     /// For each row, how many cheaper ones a beam prefers to it.
-    beaten: Vec<u8>,
+    dominated_by: Vec<u8>,
     merged: Vec<u64>,
     rows: Vec<u64>,
     /// The next row of the same group.
@@ -173,7 +173,7 @@ impl Table {
             precision,
             guards: layout.guards(),
             is_lossy: false,
-            beaten: Vec::new(),
+            dominated_by: Vec::new(),
             merged: Vec::new(),
             rows: Vec::new(),
             links: Vec::new(),
@@ -187,7 +187,7 @@ impl Table {
     pub(super) fn clear(&mut self) {
         self.rows.clear();
         self.links.clear();
-        self.beaten.clear();
+        self.dominated_by.clear();
         self.paths.clear();
         self.groups = 0;
         if self.generation == u32::MAX {
@@ -240,14 +240,14 @@ impl Table {
         let head = self.buckets[bucket].head;
         let fresh = self.buckets[bucket].generation != self.generation;
         let head = if fresh { NONE } else { head };
-        let Some(beaten) = self.admit(head, row) else {
+        let Some(dominated_by) = self.admit(head, row) else {
             return;
         };
         let number = u32::try_from(self.links.len()).expect("the memory budget ends a search long before");
         self.rows
             .extend_from_slice(if self.merged.is_empty() { row } else { &self.merged });
         self.links.push(head);
-        self.beaten.push(beaten);
+        self.dominated_by.push(dominated_by);
         if !fresh {
             self.evict(number);
         }
@@ -273,7 +273,7 @@ impl Table {
     /// `merged`.
     fn admit(&mut self, mut at: u32, row: &[u64]) -> Option<u8> {
         let (layout, stride) = (self.layout, self.layout.stride());
-        let mut beaten = 0_u8;
+        let mut dominated_by = 0_u8;
         self.merged.clear();
         while at != NONE {
             let stored = &self.rows[at as usize * stride..][..stride];
@@ -281,7 +281,7 @@ impl Table {
             match (self.compare(stored, row), self.precision) {
                 (Some(true), _) => return None,
                 (Some(false), Precision::Beam(_)) if layout.cost(stored) <= layout.cost(row) => {
-                    beaten = beaten.saturating_add(1);
+                    dominated_by = dominated_by.saturating_add(1);
                 }
                 (Some(false), Precision::Relaxed) if self.compare(row, stored).is_some() => {
                     self.merged.clear();
@@ -295,9 +295,9 @@ impl Table {
                 _ => {}
             }
         }
-        let is_dropped = matches!(self.precision, Precision::Beam(width) if beaten >= width);
+        let is_dropped = matches!(self.precision, Precision::Beam(width) if dominated_by >= width);
         self.is_lossy |= is_dropped;
-        (!is_dropped).then_some(beaten)
+        (!is_dropped).then_some(dominated_by)
     }
 
     /// Removes from its group the rows that the newest one replaces.
@@ -310,9 +310,9 @@ impl Table {
             let is_dead = match (self.compare(row, stored), self.precision) {
                 (Some(true), _) => true,
                 (Some(false), Precision::Beam(width)) if layout.cost(row) <= layout.cost(stored) => {
-                    self.beaten[at] += 1;
-                    self.is_lossy |= self.beaten[at] >= width;
-                    self.beaten[at] >= width
+                    self.dominated_by[at] += 1;
+                    self.is_lossy |= self.dominated_by[at] >= width;
+                    self.dominated_by[at] >= width
                 }
                 _ => false,
             };

@@ -2,16 +2,16 @@
 
 use super::search::walk;
 use super::table::Precision;
-use super::{Answer, Register, dive, register_ops, search};
+use super::{Register, SearchResult, dive, register_ops, search};
 use crate::budget::Budget;
 use crate::certificate::{certify, verify_registers};
 use crate::history::History;
 use crate::linearizable::{Options, check_linearizable};
 use crate::lower::split;
-use crate::testing::generate::{Choices, Shape, linearizable, spoil};
+use crate::testing::generate::{Choices, Shape, corrupt, linearizable};
 use crate::testing::{brute_force, cases, show};
 
-fn history(seed: u64, ops: usize, processes: u64, info: u64, spoils: u64) -> History {
+fn history(seed: u64, ops: usize, processes: u64, info: u64, corruptions: u64) -> History {
     let mut choices = Choices::new(seed);
     let shape = Shape {
         ops,
@@ -22,7 +22,7 @@ fn history(seed: u64, ops: usize, processes: u64, info: u64, spoils: u64) -> His
         info,
     };
     let mut history = linearizable(&mut choices, shape);
-    (0..spoils).for_each(|_| spoil(&mut choices, &mut history));
+    (0..corruptions).for_each(|_| corrupt(&mut choices, &mut history));
     history
 }
 
@@ -38,13 +38,16 @@ fn a_beam_finds_only_linearizations_and_a_relaxation_misses_none() {
         let holds = |precision| {
             let walk =
                 walk(&Register, &ops, &budget, false, precision, usize::MAX).expect("there is no limit");
-            (matches!(walk.answer, Answer::Linearizable(_)), walk.is_lossy)
+            (
+                matches!(walk.result, SearchResult::Linearizable(_)),
+                walk.is_lossy,
+            )
         };
         let (exact, _) = holds(Precision::Exact);
         let ((beam, is_lossy), (relaxed, _)) = (holds(Precision::Beam(1)), holds(Precision::Relaxed));
         let together = matches!(
             search(&Register, &ops, &budget, true),
-            Ok(Answer::Linearizable(_))
+            Ok(SearchResult::Linearizable(_))
         );
         let is_right = beam <= exact && exact <= relaxed && (is_lossy || beam == exact) && together == exact;
         assert!(is_right, "seed {seed}: {}", show(&history));
@@ -113,8 +116,8 @@ fn a_beam_with_spare_writes_takes_few_steps_per_op() {
         5 * ops.len(),
     );
     assert!(matches!(
-        walk.expect("the steps suffice").answer,
-        Answer::Linearizable(_)
+        walk.expect("the steps suffice").result,
+        SearchResult::Linearizable(_)
     ));
 }
 
@@ -122,10 +125,10 @@ fn a_beam_with_spare_writes_takes_few_steps_per_op() {
 fn histories_with_many_timeouts_are_decided_with_witnesses() {
     let options = Options::default();
     for seed in 0..cases(60) {
-        let (ops, processes, spoils) = if seed < 3 { (1500, 10, 0) } else { (60, 3, 10) };
-        let history = history(seed, ops, processes, 30, spoils);
+        let (ops, processes, corruptions) = if seed < 3 { (1500, 10, 0) } else { (60, 3, 10) };
+        let history = history(seed, ops, processes, 30, corruptions);
         let verdict = check_linearizable(&history, &options).verdict;
-        assert!(spoils > 0 || verdict.is_valid(), "seed {seed}: {verdict:?}");
+        assert!(corruptions > 0 || verdict.is_valid(), "seed {seed}: {verdict:?}");
         let certificate = certify(&history, &verdict, &options).expect("there is a verdict");
         assert_eq!(verify_registers(&history, &certificate), Ok(()), "seed {seed}");
     }

@@ -5,7 +5,7 @@
 //! finds real linearizations, but may miss some. A relaxation merges configurations to their best case, so it misses none: where
 //! it gets stuck, there is none. If they disagree, the beam is widened until the walk is exact.
 
-use super::search::{Answer, Stuck, walk};
+use super::search::{SearchResult, Stuck, walk};
 use super::table::Precision;
 use super::{Model, TimedOp};
 use crate::budget::{Budget, Spent};
@@ -26,34 +26,34 @@ pub(crate) fn search<M: Model>(
     ops: &[TimedOp<M::Op>],
     budget: &Budget,
     trace: bool,
-) -> Result<Answer, Spent> {
+) -> Result<SearchResult, Spent> {
     let optional = ops.iter().filter(|op| op.end == NEVER).count();
     let mut may_refute = true;
     for width in BEAM_WIDTHS.into_iter().filter(|_| optional > EXACT_OPTIONAL_MAX) {
         let beam = walk(model, ops, budget, trace, Precision::Beam(width), usize::MAX)?;
-        let stuck = match beam.answer {
-            Answer::Stuck(stuck) if beam.is_lossy => stuck,
-            answer => return Ok(answer),
+        let stuck = match beam.result {
+            SearchResult::Stuck(stuck) if beam.is_lossy => stuck,
+            result => return Ok(result),
         };
         if !may_refute {
             continue;
         }
         let steps_max = RELAXED_STEPS_MIN + RELAXED_STEPS_FACTOR * beam.steps;
-        match walk(model, ops, budget, false, Precision::Relaxed, steps_max).map(|relaxed| relaxed.answer) {
-            Ok(Answer::Stuck(relaxed)) if relaxed.culprit == stuck.culprit => {
-                return Ok(Answer::Stuck(stuck));
+        match walk(model, ops, budget, false, Precision::Relaxed, steps_max).map(|relaxed| relaxed.result) {
+            Ok(SearchResult::Stuck(relaxed)) if relaxed.culprit == stuck.culprit => {
+                return Ok(SearchResult::Stuck(stuck));
             }
-            Ok(Answer::Stuck(Stuck { culprit, .. })) => {
-                return Ok(Answer::Stuck(Stuck {
+            Ok(SearchResult::Stuck(Stuck { culprit, .. })) => {
+                return Ok(SearchResult::Stuck(Stuck {
                     culprit,
                     dead: Vec::new(),
                     ..stuck
                 }));
             }
-            Ok(Answer::Linearizable(_)) => may_refute = false,
-            Err(Spent::Untold) => {}
-            Err(spent) => return Err(spent),
+            Ok(SearchResult::Linearizable(_)) => may_refute = false,
+            Err(Spent::Inconclusive) => {}
+            Err(exceeded) => return Err(exceeded),
         }
     }
-    Ok(walk(model, ops, budget, trace, Precision::Exact, usize::MAX)?.answer)
+    Ok(walk(model, ops, budget, trace, Precision::Exact, usize::MAX)?.result)
 }

@@ -5,7 +5,7 @@ use super::prove;
 use super::walk::Graph;
 use crate::certificate::{Certificate, Proof, verify_registers};
 use crate::lower::{KeyOps, split};
-use crate::testing::generate::{Choices, Shape, linearizable, spoil};
+use crate::testing::generate::{Choices, Shape, corrupt, linearizable};
 use crate::testing::{brute_force, cases, show};
 use crate::zones;
 
@@ -26,12 +26,12 @@ fn unique_values_have_a_proof_without_search_iff_they_are_not_linearizable() {
         };
         let mut history = linearizable(&mut choices, shape);
         for _ in 0..seed % 4 {
-            spoil(&mut choices, &mut history);
+            corrupt(&mut choices, &mut history);
         }
         let Some(key) = split(&history).pop() else {
             continue;
         };
-        if matches!(zones::check(&key), zones::Answer::NotApplicable) {
+        if matches!(zones::check(&key), zones::ZoneResult::NotApplicable) {
             continue;
         }
         let found = prove(&history, &key, &positions(&key));

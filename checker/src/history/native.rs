@@ -305,7 +305,7 @@ impl Line<'_> {
             }
         } else {
             let observed = if self.f == F::Read { self.value } else { self.found };
-            let answer = Answer {
+            let response = Answer {
                 observed: observed.observed(if self.f == F::Read { "read" } else { "failed cas" })?,
                 version: self.version.map(Version),
                 served_by: names.node(self.served_by)?,
@@ -313,9 +313,9 @@ impl Line<'_> {
                 error: self.error,
             };
             match self.kind {
-                Kind::Ok => EventKind::Ok(answer),
-                Kind::Fail => EventKind::Fail(answer),
-                Kind::Invoke | Kind::Info => EventKind::Info(answer),
+                Kind::Ok => EventKind::Ok(response),
+                Kind::Fail => EventKind::Fail(response),
+                Kind::Invoke | Kind::Info => EventKind::Info(response),
             }
         };
         Ok(Event {

@@ -42,14 +42,20 @@ pub(super) fn for_each_line(
     loop {
         // Lines before a read error still count, as if they had been read one at a time.
         let more = fill(input, sizes.window, &mut window);
-        let whole = match (&more, after_last_newline(&window)) {
+        let complete_len = match (&more, after_last_newline(&window)) {
             (Ok(true) | Err(_), Some(end)) => end,
             (Err(_), None) => 0,
             // The last line, or one that is too long.
             (Ok(false), _) | (Ok(true), None) => window.len(),
         };
-        let warning = take_lines(&window[..whole], sizes.chunk, number, &mut blank, &mut take_line)?;
-        window.drain(..whole);
+        let warning = take_lines(
+            &window[..complete_len],
+            sizes.chunk,
+            number,
+            &mut blank,
+            &mut take_line,
+        )?;
+        window.drain(..complete_len);
         match more {
             Ok(true) => {}
             Ok(false) => return Ok(warning),

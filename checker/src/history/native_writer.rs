@@ -161,16 +161,21 @@ fn format(
             )?;
             name(out, b",\"node\":", nodes, node.map(|n| usize::from(n.0)))?;
         }
-        EventKind::Ok(answer) | EventKind::Fail(answer) | EventKind::Info(answer) => {
-            format_answer(out, nodes, event.action, &answer)?;
+        EventKind::Ok(response) | EventKind::Fail(response) | EventKind::Info(response) => {
+            format_response(out, nodes, event.action, &response)?;
         }
     }
     out.extend_from_slice(b"}\n");
     Ok(())
 }
 
-fn format_answer(out: &mut Vec<u8>, nodes: &[Vec<u8>], action: Action, answer: &Answer) -> io::Result<()> {
-    if let Some(observed) = answer.observed {
+fn format_response(
+    out: &mut Vec<u8>,
+    nodes: &[Vec<u8>],
+    action: Action,
+    response: &Answer,
+) -> io::Result<()> {
+    if let Some(observed) = response.observed {
         let field: &[u8] = if action == Action::Read {
             b",\"value\":"
         } else {
@@ -184,19 +189,19 @@ fn format_answer(out: &mut Vec<u8>, nodes: &[Vec<u8>], action: Action, answer: &
             }
         }
     }
-    if let Some(version) = answer.version {
+    if let Some(version) = response.version {
         number(out, b",\"version\":", version.0);
     }
     name(
         out,
         b",\"served_by\":",
         nodes,
-        answer.served_by.map(|n| usize::from(n.0)),
+        response.served_by.map(|n| usize::from(n.0)),
     )?;
-    if let Some(term) = answer.term {
+    if let Some(term) = response.term {
         number(out, b",\"term\":", term);
     }
-    if let Some(error) = answer.error {
+    if let Some(error) = response.error {
         number(out, b",\"error\":", u64::from(error));
     }
     Ok(())

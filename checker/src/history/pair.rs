@@ -131,9 +131,9 @@ impl HistoryBuilder {
         let now_ns = event.time_ns.max(after_last);
         match event.kind {
             EventKind::Invoke { read_mode, node } => self.invoke(event, now_ns, read_mode, node)?,
-            EventKind::Ok(answer) => self.complete(event, now_ns, Outcome::Ok, answer)?,
-            EventKind::Fail(answer) => self.complete(event, now_ns, Outcome::Fail, answer)?,
-            EventKind::Info(answer) => self.complete(event, now_ns, Outcome::Info, answer)?,
+            EventKind::Ok(response) => self.complete(event, now_ns, Outcome::Ok, response)?,
+            EventKind::Fail(response) => self.complete(event, now_ns, Outcome::Fail, response)?,
+            EventKind::Info(response) => self.complete(event, now_ns, Outcome::Info, response)?,
         }
         self.last_time_ns = event.time_ns;
         self.last_ns = Some(now_ns);
@@ -221,7 +221,7 @@ impl HistoryBuilder {
         event: &Event,
         now_ns: u64,
         outcome: Outcome,
-        answer: Answer,
+        response: Answer,
     ) -> Result<(), EventError> {
         let process = event.process;
         let Some(state) = self.processes.get_mut(&process) else {
@@ -241,7 +241,7 @@ impl HistoryBuilder {
                 completed,
             });
         }
-        match (op.action, outcome, answer.observed) {
+        match (op.action, outcome, response.observed) {
             (Action::Read, Outcome::Ok, None) => return Err(EventError::ReadWithoutValue { process }),
             (Action::Read, Outcome::Ok, Some(_))
             | (Action::Cas { .. }, Outcome::Fail, Some(_))
@@ -250,11 +250,11 @@ impl HistoryBuilder {
         }
         op.outcome = outcome;
         op.completed_ns = Some(now_ns);
-        op.observed = answer.observed;
-        op.version = answer.version;
-        op.served_by = answer.served_by;
-        op.term = answer.term;
-        op.error = answer.error;
+        op.observed = response.observed;
+        op.version = response.version;
+        op.served_by = response.served_by;
+        op.term = response.term;
+        op.error = response.error;
         *state = if outcome == Outcome::Info {
             ProcessState::Retired(open)
         } else {

@@ -130,14 +130,14 @@ impl<M: Named<Op: Sync>> AnyPart for Part<M> {
         if let Some(Shortcut::Linearizable(order)) = self.model.shortcut(&self.ops, budget)? {
             return Ok(Found::Linearizable(order));
         }
-        let in_words = |(state, order): (_, Vec<u32>)| (self.state_after(calls, &state, &order), order);
+        let describe_state = |(state, order): (_, Vec<u32>)| (self.state_after(calls, &state, &order), order);
         Ok(match by_search(&self.model, &self.ops, budget, true)? {
             Found::Linearizable(order) => Found::Linearizable(order),
             Found::Refuted(evidence) => Found::Refuted(evidence),
             Found::Stuck { culprit, longest, .. } => Found::Stuck {
                 culprit,
                 dead: Vec::new(),
-                longest: longest.into_iter().map(in_words).collect(),
+                longest: longest.into_iter().map(describe_state).collect(),
             },
         })
     }

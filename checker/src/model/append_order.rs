@@ -35,8 +35,8 @@ enum Stop {
 }
 
 impl From<Spent> for Stop {
-    fn from(spent: Spent) -> Self {
-        Self::Spent(spent)
+    fn from(exceeded: Spent) -> Self {
+        Self::Spent(exceeded)
     }
 }
 
@@ -70,7 +70,7 @@ pub(super) fn decide(
     match order.linearize() {
         Ok(order) => Ok(Some(Shortcut::Linearizable(order))),
         Err(Stop::Refuted(evidence)) => Ok(Some(Shortcut::NotLinearizable(evidence))),
-        Err(Stop::Spent(spent)) => Err(spent),
+        Err(Stop::Spent(exceeded)) => Err(exceeded),
     }
 }
 
@@ -174,8 +174,8 @@ impl Order<'_> {
                     }
                 };
                 if let Some(len) = len {
-                    let told = len.checked_sub(appended)?;
-                    if *before.get_or_insert(told) != told {
+                    let known_len = len.checked_sub(appended)?;
+                    if *before.get_or_insert(known_len) != known_len {
                         return None;
                     }
                 }

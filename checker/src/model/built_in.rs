@@ -194,7 +194,7 @@ pub fn decide_calls(
         None => by_rule(model, calls, options).map(|report| match report.verdict {
             RuleVerdict::Valid => Ok(true),
             RuleVerdict::Invalid(_) => Ok(false),
-            RuleVerdict::Unknown(_) => Err(Spent::Untold),
+            RuleVerdict::Unknown(_) => Err(Spent::Inconclusive),
         }),
     }
 }

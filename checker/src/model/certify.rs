@@ -68,8 +68,8 @@ pub(super) fn verify_part<M: Named>(part: &Part<M>, ops: &[Counted]) -> Result<(
         op.end_ns.is_none() && effects_max.is_some_and(|most| counted.iter().filter(can).count() >= most)
     };
     let may_be_left_out = |op: &TimedOp<M::Op>| {
-        let is_spared = |group: u32| !groups.contains(&group);
-        part.model.is_pure(&op.op) || part.model.group(&op.op).is_some_and(is_spared) || has_stand_ins(op)
+        let is_omitted = |group: u32| !groups.contains(&group);
+        part.model.is_pure(&op.op) || part.model.group(&op.op).is_some_and(is_omitted) || has_stand_ins(op)
     };
     refute(&part.model, &part.ops, &kept, &may_be_left_out, &|place| {
         part.calls[place]

@@ -39,7 +39,7 @@ pub struct Stuck<S> {
     /// Whether the rules of [`Model::group`] allow omitting none of them.
     pub minimal: bool,
     /// The limit that stopped the minimization, if any.
-    pub spent: Option<Spent>,
+    pub exceeded: Option<Spent>,
     /// Whether a second algorithm confirmed the counterexample. It is `false` if that took too much time or memory.
     pub verified: bool,
 }
@@ -67,10 +67,10 @@ impl<S> ModelVerdict<S> {
 pub fn check_model<M: Model>(model: &M, ops: &[TimedOp<M::Op>], options: &Options) -> ModelVerdict<M::State> {
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
     let budget = Budget::new(deadline, options.memory_limit_bytes);
-    let ops = &*sane(ops);
+    let ops = &*clamp_times(ops);
     match decide(model, ops, &budget) {
         Decided::Linearizable(order) => ModelVerdict::Linearizable(order),
-        Decided::Unknown(spent, _) => ModelVerdict::Unknown(spent),
+        Decided::Unknown(exceeded, _) => ModelVerdict::Unknown(exceeded),
         Decided::Disagreement => ModelVerdict::Disagreement,
         Decided::Refuted(refuted) => explain(
             &Subject::new(model, ops),
@@ -103,7 +103,7 @@ impl<S> Decided<S> {
                 Decided::Refuted(Refuted::BySearch { culprit, dead })
             }
             Self::Refuted(Refuted::ByShortcut(evidence)) => Decided::Refuted(Refuted::ByShortcut(evidence)),
-            Self::Unknown(spent, reached) => Decided::Unknown(spent, reached),
+            Self::Unknown(exceeded, reached) => Decided::Unknown(exceeded, reached),
             Self::Disagreement => Decided::Disagreement,
         }
     }
@@ -117,10 +117,10 @@ pub(super) enum Refuted<S> {
     ByShortcut(Vec<u32>),
 }
 
-/// Decides, and validates any order that is found. The times of `ops` must be [`sane`].
+/// Decides, and validates any order that is found. The times of `ops` must be [`clamp_times`].
 pub(super) fn decide<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Decided<M::State> {
     match search(model, ops, budget) {
-        Err(spent) => Decided::Unknown(spent, budget.reached()),
+        Err(exceeded) => Decided::Unknown(exceeded, budget.reached()),
         // A model that breaks its own contract must not make a history pass.
         Ok(Found::Linearizable(order)) => match validate(model, ops, &order) {
             Ok(()) | Err(Flaw::TooManyStates(_)) => Decided::Linearizable(order),
@@ -166,15 +166,15 @@ pub(super) fn explain<M: Model, S>(
     ModelVerdict::NotLinearizable(Stuck {
         culprit,
         dead,
-        minimal: shrunk.spent.is_none(),
-        spent: shrunk.spent,
+        minimal: shrunk.exceeded.is_none(),
+        exceeded: shrunk.exceeded,
         ops: shrunk.ops,
         verified: shrunk.verified,
     })
 }
 
 /// The operations with their times clamped to what the algorithms assume.
-fn sane<O: Clone>(ops: &[TimedOp<O>]) -> Cow<'_, [TimedOp<O>]> {
+fn clamp_times<O: Clone>(ops: &[TimedOp<O>]) -> Cow<'_, [TimedOp<O>]> {
     let bounded = |op: &TimedOp<O>| sane_interval(op.start_ns, op.end_ns);
     if ops.iter().all(|op| bounded(op) == (op.start_ns, op.end_ns)) {
         return Cow::Borrowed(ops);

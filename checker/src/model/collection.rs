@@ -61,13 +61,13 @@ struct Span {
 
 /// A value with its insertion and its removal.
 #[derive(Clone, Copy, Debug)]
-struct Stay {
+struct Lifetime {
     insert: Span,
     /// For a value that is never removed, a span after everything.
     remove: Span,
 }
 
-impl Stay {
+impl Lifetime {
     fn is_removed(&self) -> bool {
         self.remove.start != NEVER
     }
@@ -81,8 +81,8 @@ enum Stop {
 }
 
 impl From<Spent> for Stop {
-    fn from(spent: Spent) -> Self {
-        Self::Spent(spent)
+    fn from(exceeded: Spent) -> Self {
+        Self::Spent(exceeded)
     }
 }
 
@@ -97,7 +97,7 @@ pub(super) fn decide(ops: &[Timed], is_queue: bool, budget: &Budget) -> Result<O
     let Some(mut calls) = Calls::new(ops, budget)? else {
         return Ok(None);
     };
-    let is_sure = !calls.makes_room() || !is_queue && calls.may_remove.is_empty();
+    let is_sure = !calls.frees_capacity() || !is_queue && calls.may_remove.is_empty();
     match calls.linearize(is_queue, budget) {
         Ok(order) => Ok(Some(Shortcut::Linearizable(order))),
         Err(Stop::Refuted(_)) if !is_sure => {
@@ -105,12 +105,12 @@ pub(super) fn decide(ops: &[Timed], is_queue: bool, budget: &Budget) -> Result<O
             calls.empties.clear();
             match calls.linearize(is_queue, budget) {
                 Err(Stop::Refuted(evidence)) => Ok(Some(Shortcut::NotLinearizable(evidence))),
-                Err(Stop::Spent(spent)) => Err(spent),
+                Err(Stop::Spent(exceeded)) => Err(exceeded),
                 Ok(_) => Ok(None),
             }
         }
         Err(Stop::Refuted(evidence)) => Ok(Some(Shortcut::NotLinearizable(evidence))),
-        Err(Stop::Spent(spent)) => Err(spent),
+        Err(Stop::Spent(exceeded)) => Err(exceeded),
     }
 }
 
@@ -168,42 +168,42 @@ impl Calls {
     }
 
     /// Whether a removal of an unknown value may explain an "empty" response.
-    fn makes_room(&self) -> bool {
+    fn frees_capacity(&self) -> bool {
         !self.empties.is_empty() && !self.unknown.is_empty()
     }
 
     fn linearize(&self, is_queue: bool, budget: &Budget) -> Result<Vec<u32>, Stop> {
-        let mut stays = self.stays(is_queue, budget)?;
-        for stay in &mut stays {
+        let mut lifetimes = self.lifetimes(is_queue, budget)?;
+        for lifetime in &mut lifetimes {
             budget.spend(0)?;
-            stay.insert.end = stay.insert.end.min(stay.remove.end);
-            stay.remove.start = stay.remove.start.max(stay.insert.start);
-            if stay.insert.start > stay.insert.end {
-                return Err(Stop::Refuted(vec![stay.insert.op]));
+            lifetime.insert.end = lifetime.insert.end.min(lifetime.remove.end);
+            lifetime.remove.start = lifetime.remove.start.max(lifetime.insert.start);
+            if lifetime.insert.start > lifetime.insert.end {
+                return Err(Stop::Refuted(vec![lifetime.insert.op]));
             }
         }
-        let moments = empty_moments(&stays, &self.empties, budget)?;
-        let stages: Vec<u64> = moments.iter().map(|(moment, _)| *moment).collect();
-        let stage = |stay: &Stay| stages.partition_point(|moment| *moment <= stay.insert.end);
+        let times = empty_times(&lifetimes, &self.empties, budget)?;
+        let stages: Vec<u64> = times.iter().map(|(time, _)| *time).collect();
+        let stage = |lifetime: &Lifetime| stages.partition_point(|time| *time <= lifetime.insert.end);
         if is_queue {
-            let order = order(&stays, stage, budget)?;
-            stays = order.into_iter().map(|at| stays[at as usize]).collect();
+            let order = order(&lifetimes, stage, budget)?;
+            lifetimes = order.into_iter().map(|at| lifetimes[at as usize]).collect();
         }
         // Do not check the clock directly, because a few operations are still placed after the deadline, for the
         // explanation.
-        budget.spend_steps(stays.len(), 0)?;
-        Ok(linearization(&stays, &moments, stage, is_queue))
+        budget.spend_steps(lifetimes.len(), 0)?;
+        Ok(linearization(&lifetimes, &times, stage, is_queue))
     }
 
     /// Every inserted value, with its removal if that is required, or possible and harmless.
-    fn stays(&self, is_queue: bool, budget: &Budget) -> Result<Vec<Stay>, Stop> {
+    fn lifetimes(&self, is_queue: bool, budget: &Budget) -> Result<Vec<Lifetime>, Stop> {
         let mut unwritten = (self.removes.iter())
             .filter(|(value, _)| !self.inserts.contains_key(*value))
             .map(|(_, span)| span.op);
         if let Some(op) = self.torn.or(unwritten.next()) {
             return Err(Stop::Refuted(vec![op]));
         }
-        let mut stays = Vec::new();
+        let mut lifetimes = Vec::new();
         for (value, insert) in &self.inserts {
             budget.spend(0)?;
             let remove = self.removes.get(value).copied();
@@ -215,25 +215,25 @@ impl Calls {
                 start: NEVER,
                 end: NEVER,
             };
-            let stay = Stay {
+            let lifetime = Lifetime {
                 insert: *insert,
                 remove: remove.unwrap_or(never),
             };
-            stays.push((*value, stay));
+            lifetimes.push((*value, lifetime));
         }
         // Sort them, so that the result does not depend on hash order.
-        stays.sort_by_ints(|(_, stay)| stay.insert.op);
-        let (values, mut stays): (Vec<u32>, Vec<Stay>) = stays.into_iter().unzip();
+        lifetimes.sort_by_ints(|(_, lifetime)| lifetime.insert.op);
+        let (values, mut lifetimes): (Vec<u32>, Vec<Lifetime>) = lifetimes.into_iter().unzip();
         let own = |at: usize| self.may_remove.get(&values[at]).copied();
         if is_queue && self.empties.is_empty() {
-            remove_in_time(&mut stays, own, &self.unknown, budget)?;
+            remove_in_time(&mut lifetimes, own, &self.unknown, budget)?;
         } else {
-            remove_freely(&mut stays, own, is_queue);
-            if self.makes_room() {
-                remove_in_order(&mut stays, &self.unknown);
+            remove_freely(&mut lifetimes, own, is_queue);
+            if self.frees_capacity() {
+                remove_in_order(&mut lifetimes, &self.unknown);
             }
         }
-        Ok(stays)
+        Ok(lifetimes)
     }
 }
 
@@ -244,14 +244,14 @@ fn may(span: Span) -> Span {
 /// Removes each value that must be gone before a later one is dequeued, by its own removal or an unknown one. The
 /// history is refuted if there are too few in time. Other values are not removed.
 fn remove_in_time(
-    stays: &mut [Stay],
+    lifetimes: &mut [Lifetime],
     own: impl Fn(usize) -> Option<Span>,
     unknown: &[Span],
     budget: &Budget,
 ) -> Result<(), Stop> {
-    let mut removed: Vec<(u64, u64, u32)> = (stays.iter())
-        .filter(|stay| stay.is_removed())
-        .map(|stay| (stay.insert.start, stay.remove.end, stay.insert.op))
+    let mut removed: Vec<(u64, u64, u32)> = (lifetimes.iter())
+        .filter(|lifetime| lifetime.is_removed())
+        .map(|lifetime| (lifetime.insert.start, lifetime.remove.end, lifetime.insert.op))
         .collect();
     removed.sort();
     // The least end of a removal, from each on, and whose it is.
@@ -262,17 +262,17 @@ fn remove_in_time(
         }
     }
     let mut owed: Vec<(u64, usize, u32)> = Vec::new();
-    for (at, stay) in stays.iter_mut().enumerate() {
+    for (at, lifetime) in lifetimes.iter_mut().enumerate() {
         budget.spend(0)?;
-        if stay.is_removed() {
+        if lifetime.is_removed() {
             continue;
         }
-        let behind = removed.partition_point(|(start, ..)| *start <= stay.insert.end);
+        let behind = removed.partition_point(|(start, ..)| *start <= lifetime.insert.end);
         let Some((_, deadline, of)) = removed.get(behind) else {
             continue;
         };
         match own(at) {
-            Some(span) if span.start <= *deadline => stay.remove = may(span),
+            Some(span) if span.start <= *deadline => lifetime.remove = may(span),
             _ => owed.push((*deadline, at, *of)),
         }
     }
@@ -282,11 +282,11 @@ fn remove_in_time(
     let mut unknown = unknown.into_iter();
     for (place, (deadline, at, _)) in owed.iter().enumerate() {
         match unknown.next().filter(|span| span.start <= *deadline) {
-            Some(span) => stays[*at].remove = may(span),
+            Some(span) => lifetimes[*at].remove = may(span),
             // So many values must be gone by then, and too few removals had begun.
             None => {
                 let both = owed[..=place].iter();
-                let evidence = both.flat_map(|(_, at, of)| [stays[*at].insert.op, *of]);
+                let evidence = both.flat_map(|(_, at, of)| [lifetimes[*at].insert.op, *of]);
                 return Err(Stop::Refuted(evidence.collect()));
             }
         }
@@ -295,33 +295,40 @@ fn remove_in_time(
 }
 
 /// Removes each value that may have been removed, unless an earlier one stays in the queue forever.
-fn remove_freely(stays: &mut [Stay], own: impl Fn(usize) -> Option<Span>, is_queue: bool) {
-    let stuck = (stays.iter().enumerate()).filter(|(at, stay)| !stay.is_removed() && own(*at).is_none());
-    let stuck = stuck.map(|(_, stay)| stay.insert.end).min().unwrap_or(NEVER);
-    for (at, stay) in stays.iter_mut().enumerate() {
-        let is_free = !is_queue || stay.insert.start <= stuck;
-        if let Some(span) = own(at).filter(|_| is_free && !stay.is_removed()) {
-            stay.remove = may(span);
+fn remove_freely(lifetimes: &mut [Lifetime], own: impl Fn(usize) -> Option<Span>, is_queue: bool) {
+    let stuck =
+        (lifetimes.iter().enumerate()).filter(|(at, lifetime)| !lifetime.is_removed() && own(*at).is_none());
+    let stuck = stuck
+        .map(|(_, lifetime)| lifetime.insert.end)
+        .min()
+        .unwrap_or(NEVER);
+    for (at, lifetime) in lifetimes.iter_mut().enumerate() {
+        let is_free = !is_queue || lifetime.insert.start <= stuck;
+        if let Some(span) = own(at).filter(|_| is_free && !lifetime.is_removed()) {
+            lifetime.remove = may(span);
         }
     }
 }
 
 /// Assigns the remaining values to the unknown removals, both in time order.
-fn remove_in_order(stays: &mut [Stay], unknown: &[Span]) {
-    let mut left: Vec<&mut Stay> = stays.iter_mut().filter(|stay| !stay.is_removed()).collect();
-    left.sort_by_ints(|stay| (stay.insert.end, stay.insert.op));
+fn remove_in_order(lifetimes: &mut [Lifetime], unknown: &[Span]) {
+    let mut left: Vec<&mut Lifetime> = lifetimes
+        .iter_mut()
+        .filter(|lifetime| !lifetime.is_removed())
+        .collect();
+    left.sort_by_ints(|lifetime| (lifetime.insert.end, lifetime.insert.op));
     let mut unknown = unknown.to_vec();
     unknown.sort_by_ints(|span| (span.start, span.op));
-    for (stay, span) in left.into_iter().zip(unknown) {
-        stay.remove = may(span);
+    for (lifetime, span) in left.into_iter().zip(unknown) {
+        lifetime.remove = may(span);
     }
 }
 
 /// The earliest possible time of each "empty" response, sorted. The history is refuted if one has none.
-fn empty_moments(stays: &[Stay], empties: &[Span], budget: &Budget) -> Result<Vec<(u64, u32)>, Stop> {
+fn empty_times(lifetimes: &[Lifetime], empties: &[Span], budget: &Budget) -> Result<Vec<(u64, u32)>, Stop> {
     // The open intervals in which some value is certainly present.
-    let mut within: Vec<(u64, u64)> = (stays.iter())
-        .map(|stay| (stay.insert.end, stay.remove.start))
+    let mut within: Vec<(u64, u64)> = (lifetimes.iter())
+        .map(|lifetime| (lifetime.insert.end, lifetime.remove.start))
         .filter(|(from, to)| from < to)
         .collect();
     within.sort_unstable();
@@ -332,73 +339,80 @@ fn empty_moments(stays: &[Stay], empties: &[Span], budget: &Budget) -> Result<Ve
             _ => joined.push((from, to)),
         }
     }
-    let mut moments = Vec::with_capacity(empties.len());
+    let mut times = Vec::with_capacity(empties.len());
     for empty in empties {
         budget.spend(0)?;
         let before = joined.partition_point(|(from, _)| *from < empty.start);
         let around = before.checked_sub(1).map_or(0, |at| joined[at].1);
-        let moment = empty.start.max(around);
-        if moment > empty.end {
-            return Err(Stop::Refuted(never_empty(stays, *empty)));
+        let time = empty.start.max(around);
+        if time > empty.end {
+            return Err(Stop::Refuted(never_empty(lifetimes, *empty)));
         }
-        moments.push((moment, empty.op));
+        times.push((time, empty.op));
     }
-    moments.sort_unstable();
-    Ok(moments)
+    times.sort_unstable();
+    Ok(times)
 }
 
 /// Why an "empty" response is impossible: a few values, one of which is present at every point of the call.
-fn never_empty(stays: &[Stay], empty: Span) -> Vec<u32> {
-    let mut by_insert: Vec<&Stay> = stays.iter().collect();
-    by_insert.sort_by_ints(|stay| (stay.insert.end, stay.insert.op));
+fn never_empty(lifetimes: &[Lifetime], empty: Span) -> Vec<u32> {
+    let mut by_insert: Vec<&Lifetime> = lifetimes.iter().collect();
+    by_insert.sort_by_ints(|lifetime| (lifetime.insert.end, lifetime.insert.op));
     let mut by_insert = by_insert.into_iter().peekable();
     let (mut evidence, mut covered, mut last) = (vec![empty.op], empty.start, None);
     while covered <= empty.end {
-        while let Some(stay) = by_insert.next_if(|stay| stay.insert.end < covered) {
-            if last.is_none_or(|last: &Stay| last.remove.start < stay.remove.start) {
-                last = Some(stay);
+        while let Some(lifetime) = by_insert.next_if(|lifetime| lifetime.insert.end < covered) {
+            if last.is_none_or(|last: &Lifetime| last.remove.start < lifetime.remove.start) {
+                last = Some(lifetime);
             }
         }
-        let Some(stay) = last.filter(|stay| stay.remove.start > covered) else {
+        let Some(lifetime) = last.filter(|lifetime| lifetime.remove.start > covered) else {
             break;
         };
-        evidence.push(stay.insert.op);
-        covered = stay.remove.start;
+        evidence.push(lifetime.insert.op);
+        covered = lifetime.remove.start;
     }
     // A value that is never removed may be what blocks another.
-    let stuck = stays.iter().filter(|stay| !stay.is_removed());
+    let stuck = lifetimes.iter().filter(|lifetime| !lifetime.is_removed());
     evidence.extend(
         stuck
-            .min_by_key(|stay| stay.insert.end)
-            .map(|stay| stay.insert.op),
+            .min_by_key(|lifetime| lifetime.insert.end)
+            .map(|lifetime| lifetime.insert.op),
     );
     evidence
 }
 
 /// The positions of the values, in an order that respects all insertions and removals, and then the stages. If there is
 /// none, two values must each precede the other; see [the module documentation](self).
-fn order(stays: &[Stay], stage: impl Fn(&Stay) -> usize, budget: &Budget) -> Result<Vec<u32>, Stop> {
-    let mut inserts = Gate::new(stays, |stay| stay.insert);
-    let mut removes = Gate::new(stays, |stay| stay.remove);
-    let mut open = vec![0_u8; stays.len()];
+fn order(
+    lifetimes: &[Lifetime],
+    stage: impl Fn(&Lifetime) -> usize,
+    budget: &Budget,
+) -> Result<Vec<u32>, Stop> {
+    let mut inserts = Gate::new(lifetimes, |lifetime| lifetime.insert);
+    let mut removes = Gate::new(lifetimes, |lifetime| lifetime.remove);
+    let mut open = vec![0_u8; lifetimes.len()];
     let mut ready = std::collections::BinaryHeap::new();
-    let mut done = vec![false; stays.len()];
-    let mut order = Vec::with_capacity(stays.len());
-    while order.len() < stays.len() {
+    let mut done = vec![false; lifetimes.len()];
+    let mut order = Vec::with_capacity(lifetimes.len());
+    while order.len() < lifetimes.len() {
         budget.spend(0)?;
         for gate in [&mut inserts, &mut removes] {
             gate.advance(&done, |at| {
                 open[at as usize] += 1;
                 if open[at as usize] == 2 {
-                    let stay = &stays[at as usize];
-                    ready.push(std::cmp::Reverse((stage(stay), stay.insert.start, at)));
+                    let lifetime = &lifetimes[at as usize];
+                    ready.push(std::cmp::Reverse((stage(lifetime), lifetime.insert.start, at)));
                 }
             });
         }
         let Some(std::cmp::Reverse((.., at))) = ready.pop() else {
             // Of those left, the one that is inserted first and the one that is removed first.
             let first = [inserts.first(), removes.first()];
-            let first = first.into_iter().flatten().map(|at| stays[at as usize].insert.op);
+            let first = first
+                .into_iter()
+                .flatten()
+                .map(|at| lifetimes[at as usize].insert.op);
             return Err(Stop::Refuted(first.collect()));
         };
         done[at as usize] = true;
@@ -416,9 +430,9 @@ struct Gate {
 }
 
 impl Gate {
-    fn new(stays: &[Stay], span: impl Fn(&Stay) -> Span) -> Self {
-        let mut by_start: Vec<(u64, u32)> = (0..).zip(stays).map(|(at, s)| (span(s).start, at)).collect();
-        let mut by_end: Vec<(u64, u32)> = (0..).zip(stays).map(|(at, s)| (span(s).end, at)).collect();
+    fn new(lifetimes: &[Lifetime], span: impl Fn(&Lifetime) -> Span) -> Self {
+        let mut by_start: Vec<(u64, u32)> = (0..).zip(lifetimes).map(|(at, s)| (span(s).start, at)).collect();
+        let mut by_end: Vec<(u64, u32)> = (0..).zip(lifetimes).map(|(at, s)| (span(s).end, at)).collect();
         by_start.sort_unstable();
         by_end.sort_unstable();
         Self {
@@ -456,34 +470,34 @@ impl Gate {
 
 /// The operations, each at the earliest time that the order of values and the "empty" responses allow.
 fn linearization(
-    stays: &[Stay],
-    moments: &[(u64, u32)],
-    stage: impl Fn(&Stay) -> usize,
+    lifetimes: &[Lifetime],
+    times: &[(u64, u32)],
+    stage: impl Fn(&Lifetime) -> usize,
     is_queue: bool,
 ) -> Vec<u32> {
     /// Stage, moment, what comes first at one moment, place in the order, op.
     type Placed = (usize, u64, u8, usize, u32);
-    let mut placed: Vec<Placed> = Vec::with_capacity(2 * stays.len() + moments.len());
-    for (at, (moment, op)) in moments.iter().enumerate() {
-        placed.push((at + 1, *moment, 0, 0, *op));
+    let mut placed: Vec<Placed> = Vec::with_capacity(2 * lifetimes.len() + times.len());
+    for (at, (time, op)) in times.iter().enumerate() {
+        placed.push((at + 1, *time, 0, 0, *op));
     }
     let (mut inserted, mut removed) = (0, 0);
-    for (at, stay) in stays.iter().enumerate() {
-        let stage = stage(stay);
-        let opened = stage.checked_sub(1).map_or(0, |before| moments[before].0);
-        inserted = stay
+    for (at, lifetime) in lifetimes.iter().enumerate() {
+        let stage = stage(lifetime);
+        let opened = stage.checked_sub(1).map_or(0, |before| times[before].0);
+        inserted = lifetime
             .insert
             .start
             .max(opened)
             .max(if is_queue { inserted } else { 0 });
-        placed.push((stage, inserted, 1, at, stay.insert.op));
-        if stay.is_removed() {
-            removed = stay
+        placed.push((stage, inserted, 1, at, lifetime.insert.op));
+        if lifetime.is_removed() {
+            removed = lifetime
                 .remove
                 .start
                 .max(inserted)
                 .max(if is_queue { removed } else { 0 });
-            placed.push((stage, removed, 2, at, stay.remove.op));
+            placed.push((stage, removed, 2, at, lifetime.remove.op));
         }
     }
     placed.sort();

@@ -29,8 +29,8 @@ pub(super) fn find<M: Model>(ops: &Subject<'_, M>, evidence: &[u32], budget: &Bu
         .filter_map(|at| Some((ops.end_ns(at)?, at)))
         .collect();
     returns.sort_unstable();
-    let hunt = Hunt { ops, returns, budget };
-    hunt.run(evidence.to_vec())
+    let search = CulpritSearch { ops, returns, budget };
+    search.run(evidence.to_vec())
 }
 
 /// The culprit within `part`, which was minimized from `ops` without finding the first culprit. Operations that were
@@ -41,14 +41,14 @@ pub(super) fn of_part<M: Model>(ops: &Subject<'_, M>, part: &[u32], blame: &Blam
     part[find(&cut, &[], budget).culprit as usize]
 }
 
-struct Hunt<'a, M: Model> {
+struct CulpritSearch<'a, M: Model> {
     ops: &'a Subject<'a, M>,
     /// The ends of all ops that returned, with their positions, in order.
     returns: Vec<(u64, u32)>,
     budget: &'a Budget,
 }
 
-impl<M: Model> Hunt<'_, M> {
+impl<M: Model> CulpritSearch<'_, M> {
     fn run(&self, mut evidence: Vec<u32>) -> Blame {
         // All of the first `low` returns can be explained, and not all of the first `high`.
         let (mut low, mut high) = (0, self.returns.len());
@@ -124,14 +124,14 @@ impl<M: Model> Hunt<'_, M> {
         let kept: FxHashSet<u32> = evidence.iter().copied().collect();
         let group = |at: &u32| self.ops.group(*at);
         let groups: FxHashSet<u32> = evidence.iter().filter_map(group).collect();
-        let stays = |at: &u32| {
-            let stays_with_others = || match self.ops.group(*at) {
+        let is_kept = |at: &u32| {
+            let is_kept_with_group = || match self.ops.group(*at) {
                 Some(group) => groups.contains(&group),
                 None => !self.ops.is_pure(*at),
             };
-            kept.contains(at) || stays_with_others()
+            kept.contains(at) || is_kept_with_group()
         };
-        (0..self.ops.count()).filter(stays).collect()
+        (0..self.ops.count()).filter(is_kept).collect()
     }
 
     /// Those of `ops` that began by the completion of this rank, counted from 1, with their positions. Among

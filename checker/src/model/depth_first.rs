@@ -34,13 +34,13 @@ pub(super) fn is_linearizable<M: Model>(
                 continue;
             }
             // Equal indeterminate operations that have begun are interchangeable.
-            let stands_in = |other: usize| {
+            let can_substitute = |other: usize| {
                 !is_done(other)
                     && ops[other].end_ns.is_none()
                     && ops[other].start_ns <= limit
                     && ops[other].op == op.op
             };
-            if op.end_ns.is_none() && (0..at).any(stands_in) {
+            if op.end_ns.is_none() && (0..at).any(can_substitute) {
                 continue;
             }
             let mut with = done.clone();

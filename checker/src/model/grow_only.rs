@@ -61,7 +61,7 @@ pub(super) fn decide(ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shor
     Ok(Some(match plan.linearization(reads) {
         Ok(order) => Shortcut::Linearizable(order),
         Err(Stop::Refuted) => Shortcut::NotLinearizable(Vec::new()),
-        Err(Stop::Spent(spent)) => return Err(spent),
+        Err(Stop::Spent(exceeded)) => return Err(exceeded),
     }))
 }
 
@@ -73,8 +73,8 @@ enum Stop {
 }
 
 impl From<Spent> for Stop {
-    fn from(spent: Spent) -> Self {
-        Self::Spent(spent)
+    fn from(exceeded: Spent) -> Self {
+        Self::Spent(exceeded)
     }
 }
 
@@ -104,33 +104,33 @@ impl Plan<'_> {
         }
         // Moment, stage, what comes first at one moment, op. Ops of one moment keep to their stages.
         let mut placed: Vec<(u64, usize, u8, u32)> = Vec::new();
-        let not_before = self.ask(&mut placed).ok_or(Stop::Refuted)?;
+        let not_before = self.earliest_times(&mut placed).ok_or(Stop::Refuted)?;
         let mut adds: Vec<(&u32, &Added)> = self.added.iter().filter(|(_, add)| add.is_seen).collect();
         adds.sort_by_ints(|(_, add)| (add.stage, add.op));
         let mut adds = adds.into_iter().peekable();
-        let mut moments: FxHashMap<u32, u64> = FxHashMap::default();
+        let mut times: FxHashMap<u32, u64> = FxHashMap::default();
         let mut opened = 0;
         for stage in (0..stages.len()).chain([UNREAD]) {
             let mut closed = opened;
             while let Some((value, add)) = adds.next_if(|(_, add)| add.stage == stage) {
                 self.budget.spend(0)?;
-                let asked = not_before.get(value).copied().unwrap_or(0);
-                let moment = add.start.max(opened).max(asked);
-                self.place(&mut placed, (moment, stage, 1, add.op))?;
-                moments.insert(*value, moment);
-                closed = closed.max(moment);
+                let earliest = not_before.get(value).copied().unwrap_or(0);
+                let time = add.start.max(opened).max(earliest);
+                self.place(&mut placed, (time, stage, 1, add.op))?;
+                times.insert(*value, time);
+                closed = closed.max(time);
             }
             for (_, at) in stages.get(stage).copied().unwrap_or_default() {
-                let moment = self.ops[*at as usize].start_ns.max(closed);
-                self.place(&mut placed, (moment, stage, 2, *at))?;
-                opened = opened.max(moment);
+                let time = self.ops[*at as usize].start_ns.max(closed);
+                self.place(&mut placed, (time, stage, 2, *at))?;
+                opened = opened.max(time);
             }
             opened = opened.max(closed);
         }
         for (at, op) in (0..).zip(self.ops) {
             if let (Op::Contains(value, true), Some(_)) = (&op.op, op.end_ns) {
-                let moment = op.start_ns.max(*moments.get(value).ok_or(Stop::Refuted)?);
-                self.place(&mut placed, (moment, self.added[value].stage, 3, at))?;
+                let time = op.start_ns.max(*times.get(value).ok_or(Stop::Refuted)?);
+                self.place(&mut placed, (time, self.added[value].stage, 3, at))?;
             }
         }
         self.budget.spend_steps(placed.len(), 0)?;
@@ -156,7 +156,7 @@ impl Plan<'_> {
 
     /// Places each query that missed its element at its start, and returns the last such time for each element.
     /// `None` if a query found an element that was never added.
-    fn ask(&mut self, placed: &mut Vec<(u64, usize, u8, u32)>) -> Option<FxHashMap<u32, u64>> {
+    fn earliest_times(&mut self, placed: &mut Vec<(u64, usize, u8, u32)>) -> Option<FxHashMap<u32, u64>> {
         let mut not_before: FxHashMap<u32, u64> = FxHashMap::default();
         for (at, op) in (0..).zip(self.ops) {
             let (Op::Contains(value, is_in), Some(_)) = (&op.op, op.end_ns) else {

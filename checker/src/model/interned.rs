@@ -11,25 +11,25 @@ use crate::frontier;
 /// Numbers values in order of first occurrence.
 struct Numbers<T> {
     numbers: FxHashMap<T, u32>,
-    things: Vec<T>,
+    items: Vec<T>,
 }
 
 impl<T: Clone + Eq + Hash> Numbers<T> {
     fn new() -> Self {
         Self {
             numbers: FxHashMap::default(),
-            things: Vec::new(),
+            items: Vec::new(),
         }
     }
 
     /// Its number, and whether it was already known.
-    fn number(&mut self, thing: &T) -> (u32, bool) {
-        if let Some(number) = self.numbers.get(thing) {
+    fn number(&mut self, item: &T) -> (u32, bool) {
+        if let Some(number) = self.numbers.get(item) {
             return (*number, true);
         }
-        let number = u32::try_from(self.things.len()).expect("the memory budget ends a search long before");
-        self.things.push(thing.clone());
-        self.numbers.insert(thing.clone(), number);
+        let number = u32::try_from(self.items.len()).expect("the memory budget ends a search long before");
+        self.items.push(item.clone());
+        self.numbers.insert(item.clone(), number);
         (number, false)
     }
 }
@@ -55,7 +55,7 @@ impl<'a, M: Model> Interned<'a, M> {
         let numbers = ops.map(|op| known.number(op).0).collect();
         let interned = Self {
             model,
-            ops: known.things,
+            ops: known.items,
             states: RefCell::new(Numbers::new()),
             bytes: Cell::new(0),
         };
@@ -74,7 +74,7 @@ impl<'a, M: Model> Interned<'a, M> {
 
     /// The state of that number.
     pub(super) fn state(&self, number: u32) -> M::State {
-        self.states.borrow().things[number as usize].clone()
+        self.states.borrow().items[number as usize].clone()
     }
 
     /// The model as the search sees it.
@@ -109,13 +109,13 @@ impl<M: Model> Source for Interned<'_, M> {
 
     fn may_reach(&self, state: u32, op: u32) -> bool {
         self.model.may_reach(
-            &self.states.borrow().things[state as usize],
+            &self.states.borrow().items[state as usize],
             &self.ops[op as usize],
         )
     }
 
     fn may_help(&self, state: u32, op: u32, other: u32) -> bool {
-        let state = &self.states.borrow().things[state as usize];
+        let state = &self.states.borrow().items[state as usize];
         (self.model).may_help(state, &self.ops[op as usize], &self.ops[other as usize])
     }
 

@@ -3,11 +3,11 @@
 use rustc_hash::FxHashSet;
 
 use super::lower::{
-    BadCall, Named, Names, Object, Part, Symbols, answer, may_have_happened, no_such, objects, wrong_value,
+    BadCall, Named, Names, Object, Part, Symbols, may_have_happened, no_such, objects, ok_result, wrong_value,
 };
 use super::sequence::{EMPTY, Tree, UNREAD};
 use super::tied::{self, Tied};
-use super::why::{Case, Change, QUESTIONS_MAX, Question, deed, value};
+use super::why::{Case, Change, QUESTIONS_MAX, Question, describe_call, value};
 use super::{Model, Shortcut, TimedOp, append_order};
 use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
@@ -97,17 +97,17 @@ impl Model for ListAppend {
             Step::Read(..) => None,
         });
         let appended: FxHashSet<(u32, u32)> = appended.collect();
-        let stays = |key: u32, element: &u32| !appended.contains(&(key, *element));
-        let asked = |step: &Step| match *step {
-            Step::Append(key, element) => stays(key, &element).then_some(Asked::Append(key, element)),
+        let is_kept = |key: u32, element: &u32| !appended.contains(&(key, *element));
+        let to_request = |step: &Step| match *step {
+            Step::Append(key, element) => is_kept(key, &element).then_some(Request::Append(key, element)),
             Step::Read(key, node) => {
                 let mut list = self.lists[key as usize].tree.elements(node);
-                list.retain(|element| stays(key, element));
-                Some(Asked::Read(key, list))
+                list.retain(|element| is_kept(key, element));
+                Some(Request::Read(key, list))
             }
         };
         let op = |op: &TimedOp<Op>| TimedOp {
-            op: op.op.iter().filter_map(asked).collect(),
+            op: op.op.iter().filter_map(to_request).collect(),
             start_ns: op.start_ns,
             end_ns: op.end_ns,
         };
@@ -134,7 +134,7 @@ impl Model for ListAppend {
 }
 
 /// A step before interning.
-enum Asked {
+enum Request {
     Read(u32, Vec<u32>),
     Append(u32, u32),
 }
@@ -143,8 +143,8 @@ impl Named for ListAppend {
     fn parts(calls: &Calls) -> Result<Vec<Part<Self>>, BadCall> {
         let (mut keys, mut symbols) = (Symbols::new(), Symbols::new());
         let all = objects(calls, |call| {
-            let asked = asked(call, &mut keys, &mut symbols)?;
-            Ok((!asked.is_empty()).then_some((None, asked)))
+            let to_request = to_request(call, &mut keys, &mut symbols)?;
+            Ok((!to_request.is_empty()).then_some((None, to_request)))
         })?;
         let (keys, names) = (keys.names(), symbols.names());
         let mut parts = Vec::new();
@@ -259,8 +259,9 @@ impl ListAppend {
         let lacking = seen
             .filter(|element| !list.contains(element))
             .map(|element| (element, false));
-        let mut asked = surplus.chain(lacking).take(QUESTIONS_MAX);
-        let element = asked.find_map(|(element, is_in)| self.ask(case, &read, (key, element), is_in));
+        let mut to_request = surplus.chain(lacking).take(QUESTIONS_MAX);
+        let element =
+            to_request.find_map(|(element, is_in)| self.explain_element(case, &read, (key, element), is_in));
         let name = |element: u32| value(self.names.of(element));
         element
             .or_else(|| self.why_not_in_this_order(case, &read, key, list))
@@ -314,8 +315,8 @@ impl ListAppend {
                 "{read} has {} before {}, though {} had returned before {} began",
                 name(*other),
                 name(*element),
-                deed(case.call(*first)),
-                deed(case.call(*second))
+                describe_call(case.call(*first)),
+                describe_call(case.call(*second))
             ))
         })
     }
@@ -334,19 +335,21 @@ impl ListAppend {
             };
             let (new, old) = (seen(true)?, seen(false)?);
             if new == old {
-                let (who, deed) = (case.who(case.culprit), deed(case.call(at)));
-                return Some(format!("{who} saw only part of what {deed} appended to {new}"));
+                let (who, describe_call) = (case.who(case.culprit), describe_call(case.call(at)));
+                return Some(format!(
+                    "{who} saw only part of what {describe_call} appended to {new}"
+                ));
             }
             Some(format!(
                 "{} saw what {} appended to {new}, but not what it appended to {old}",
                 case.who(case.culprit),
-                deed(case.call(at))
+                describe_call(case.call(at))
             ))
         })
     }
 
     /// Explains why the culprit cannot have seen, or missed, this element.
-    fn ask(
+    fn explain_element(
         &self,
         case: &Case<'_, Op>,
         read: &str,
@@ -360,7 +363,7 @@ impl ListAppend {
             false => Change::Nothing,
         };
         let is_shown = |(of, list): &(u32, Vec<u32>)| *of == key && list.contains(&element);
-        case.answer(&Question {
+        case.explain_question(&Question {
             saw: format!("{read} {} {}", if is_in { "has" } else { "lacks" }, value(name)),
             made: if is_in { "appended it" } else { "" }.to_owned(),
             at_first: !is_in,
@@ -410,10 +413,10 @@ fn appends(call: &Call, key: &Datum, element: &Datum) -> bool {
 }
 
 /// Builds the tree of each key from its reads, and replaces lists with nodes.
-fn read_all(object: Object<Vec<Asked>>, keys: usize) -> (Object<Op>, Vec<Tree>) {
+fn read_all(object: Object<Vec<Request>>, keys: usize) -> (Object<Op>, Vec<Tree>) {
     let mut read: Vec<Vec<&[u32]>> = vec![Vec::new(); keys];
     for step in object.ops.iter().flat_map(|op| &op.op) {
-        if let Asked::Read(key, list) = step {
+        if let Request::Read(key, list) = step {
             read[*key as usize].push(list);
         }
     }
@@ -422,9 +425,9 @@ fn read_all(object: Object<Vec<Asked>>, keys: usize) -> (Object<Op>, Vec<Tree>) 
     let mut nodes: Vec<_> = nodes
         .map(|(tree, read)| tree.insert_all(read.into_iter()).into_iter())
         .collect();
-    let mut step = |asked: Asked| match asked {
-        Asked::Read(key, _) => Step::Read(key, nodes[key as usize].next().expect("each read was inserted")),
-        Asked::Append(key, element) => Step::Append(key, element),
+    let mut step = |to_request: Request| match to_request {
+        Request::Read(key, _) => Step::Read(key, nodes[key as usize].next().expect("each read was inserted")),
+        Request::Append(key, element) => Step::Append(key, element),
     };
     let ops = object.ops.into_iter().map(|op| TimedOp {
         op: op.op.into_iter().map(&mut step).collect(),
@@ -439,7 +442,7 @@ fn read_all(object: Object<Vec<Asked>>, keys: usize) -> (Object<Op>, Vec<Tree>) 
     (object, trees)
 }
 
-fn asked(call: &Call, keys: &mut Symbols, symbols: &mut Symbols) -> Result<Vec<Asked>, String> {
+fn to_request(call: &Call, keys: &mut Symbols, symbols: &mut Symbols) -> Result<Vec<Request>, String> {
     if !may_have_happened(call) {
         return Ok(Vec::new());
     }
@@ -447,13 +450,13 @@ fn asked(call: &Call, keys: &mut Symbols, symbols: &mut Symbols) -> Result<Vec<A
     let mut step = |f: &str, key: &Datum, value: &Datum| {
         let key = keys.number(key);
         Ok(match f {
-            "append" => Some(Asked::Append(key, symbols.number(value))),
+            "append" => Some(Request::Append(key, symbols.number(value))),
             "r" | "read" if !is_known => None,
-            "r" | "read" if *value == Datum::Nil => Some(Asked::Read(key, Vec::new())),
+            "r" | "read" if *value == Datum::Nil => Some(Request::Read(key, Vec::new())),
             "r" | "read" => {
                 let list = value.elements();
                 let list = list.ok_or_else(|| wrong_value(call, "a list or nil where it reads", value))?;
-                Some(Asked::Read(
+                Some(Request::Read(
                     key,
                     list.into_iter().map(|v| symbols.number(v)).collect(),
                 ))
@@ -472,7 +475,7 @@ fn asked(call: &Call, keys: &mut Symbols, symbols: &mut Symbols) -> Result<Vec<A
             .ok_or_else(|| format!("`{}` has no key", call.f))?;
         let value = match &*call.f {
             "append" => &call.argument,
-            _ => answer(call).unwrap_or(&Datum::Nil),
+            _ => ok_result(call).unwrap_or(&Datum::Nil),
         };
         return Ok(step(&call.f, key, value)?.into_iter().collect());
     }

@@ -3,7 +3,7 @@
 //! distributed locking", 2016).
 
 use super::Model;
-use super::lower::{BadCall, Named, Part, answer, int, may_have_happened, no_such, objects};
+use super::lower::{BadCall, Named, Part, int, may_have_happened, no_such, objects, ok_result};
 use super::why::{Case, Change, Question};
 use crate::call::{Call, Calls, Datum};
 use crate::necessary::Access;
@@ -203,7 +203,7 @@ impl Named for FencedLock {
                 case.returned(newer)
             ))
         };
-        case.answer(&Question {
+        case.explain_question(&Question {
             saw: saw.clone(),
             made: "got that token".to_owned(),
             at_first: false,
@@ -221,7 +221,7 @@ impl Named for FencedLock {
 fn why_not_free_or_held(case: &Case<'_, Op>) -> Option<String> {
     let is_acquire = |op: &Op| matches!(op, Op::Acquire(_));
     let acquires = is_acquire(case.culprit());
-    let (did, made) = match acquires {
+    let (verb, made) = match acquires {
         true => ("acquired", "released it"),
         false => ("released", "acquired it"),
     };
@@ -229,8 +229,8 @@ fn why_not_free_or_held(case: &Case<'_, Op>) -> Option<String> {
         true => Change::Takes,
         false => Change::So,
     };
-    case.answer(&Question {
-        saw: format!("{} {did} the lock", case.who(case.culprit)),
+    case.explain_question(&Question {
+        saw: format!("{} {verb} the lock", case.who(case.culprit)),
         made: made.to_owned(),
         at_first: acquires,
         change: &change,
@@ -254,14 +254,14 @@ fn op(
     if !may_have_happened(call) {
         return Ok(None);
     }
-    if answer(call) == Some(&Datum::Bool(false)) {
+    if ok_result(call) == Some(&Datum::Bool(false)) {
         return Err(format!(
             "`{}` returned false; record an op that had no effect as `:fail`",
             call.f
         ));
     }
     Ok(Some(if is_acquire {
-        match answer(call) {
+        match ok_result(call) {
             Some(value) => Op::Acquire(token(call, value)?),
             None => Op::Acquire(None),
         }
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acquisition_of_unknown_outcome_may_have_got_any_greater_token() {
+    fn an_indeterminate_acquire_may_have_any_greater_token() {
         let (got, unknown, back) = (
             |token| Op::Acquire(Some(token)),
             Op::Acquire(None),
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lock_without_tokens_may_be_released_whoever_acquired_it() {
+    fn a_lock_without_tokens_may_be_released_by_any_process() {
         for (expected, ops) in [
             (true, &[Op::Acquire(None), Op::Release(None)][..]),
             (

@@ -184,7 +184,7 @@ pub(super) fn may_have_happened(call: &Call) -> bool {
 }
 
 /// The result of a successful call, which is nil if its completion has no value.
-pub(super) fn answer(call: &Call) -> Option<&Datum> {
+pub(super) fn ok_result(call: &Call) -> Option<&Datum> {
     (call.outcome == Outcome::Ok).then(|| call.answer.as_ref().unwrap_or(&Datum::Nil))
 }
 
@@ -210,7 +210,7 @@ pub(super) fn wrong_value(call: &Call, expected: &str, found: &Datum) -> String 
 
 /// Rejects an update that completed with `false`, in a model that would count it as applied.
 pub(super) fn reject_false(call: &Call) -> Result<(), String> {
-    match answer(call) {
+    match ok_result(call) {
         Some(Datum::Bool(false)) => Err(format!(
             "`{}` completed with false; record an op that had no effect as `:fail`",
             short(&call.f)

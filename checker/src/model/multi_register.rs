@@ -7,10 +7,10 @@ use rustc_hash::FxHashSet;
 
 use super::initial::{Touch, unwritten};
 use super::lower::{
-    BadCall, Named, Names, Part, Symbols, answer, may_have_happened, no_such, objects, wrong_value,
+    BadCall, Named, Names, Part, Symbols, may_have_happened, no_such, objects, ok_result, wrong_value,
 };
 use super::tied::{self, Tied};
-use super::why::{Case, Change, Question, deed, value};
+use super::why::{Case, Change, Question, describe_call, value};
 use super::{Model, TimedOp};
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
@@ -128,7 +128,9 @@ impl Named for MultiRegister {
             _ => None,
         });
         let reads: Vec<(u32, u32)> = reads.collect();
-        let single = reads.iter().find_map(|(key, seen)| self.ask(case, *key, *seen));
+        let single = reads
+            .iter()
+            .find_map(|(key, seen)| self.explain_read(case, *key, *seen));
         single.or_else(|| self.why_not_half(case, &reads))
     }
 
@@ -164,7 +166,7 @@ impl MultiRegister {
             Some(format!(
                 "{} saw what {} wrote to {}, but saw the earlier value of {}",
                 case.who(case.culprit),
-                deed(case.call(at)),
+                describe_call(case.call(at)),
                 name(new.0),
                 name(old.0)
             ))
@@ -172,7 +174,7 @@ impl MultiRegister {
     }
 
     /// Why the culprit cannot have read this value.
-    fn ask(&self, case: &Case<'_, Op>, key: u32, seen: u32) -> Option<String> {
+    fn explain_read(&self, case: &Case<'_, Op>, key: u32, seen: u32) -> Option<String> {
         let (name, of) = (value(self.names.of(seen)), value(&self.keys[key as usize]));
         let change = |op: &Op| match written(op, key) {
             Some(new) if new == seen => Change::So,
@@ -184,9 +186,9 @@ impl MultiRegister {
         if seen != 0 && !case.others().any(|(_, op)| leaves(&op.op)) {
             let writes = |op: &Op| op.contains(&Step::Write(key, seen));
             if let Some((at, _)) = case.others().find(|(_, op)| writes(&op.op)) {
-                let deed = deed(case.call(at));
+                let describe_call = describe_call(case.call(at));
                 return Some(format!(
-                    "{saw}, which {deed} had overwritten itself before it completed"
+                    "{saw}, which {describe_call} had overwritten itself before it completed"
                 ));
             }
             if writes(&case.ops[case.culprit as usize].op) {
@@ -196,7 +198,7 @@ impl MultiRegister {
             }
         }
         let reads_other = |step: &Step| matches!(*step, Step::Read(k, other) if k == key && other != seen);
-        case.answer(&Question {
+        case.explain_question(&Question {
             saw,
             made: format!("wrote {name} to {of}"),
             at_first: seen == 0,
@@ -234,7 +236,11 @@ fn unwritten_collections(calls: &Calls) -> FxHashSet<Datum> {
         let single = call.key.as_ref().filter(|_| &*call.f != "txn");
         let steps = match single {
             Some(key) if call.f.starts_with('r') => {
-                vec![(&*call.f, Cow::Borrowed(key), answer(call).unwrap_or(&Datum::Nil))]
+                vec![(
+                    &*call.f,
+                    Cow::Borrowed(key),
+                    ok_result(call).unwrap_or(&Datum::Nil),
+                )]
             }
             Some(key) => vec![(&*call.f, Cow::Borrowed(key), &call.argument)],
             // An invalid call is reported later, when it is parsed.
@@ -283,7 +289,7 @@ fn op(
     };
     if let (Some(f), Some(key)) = (single, &call.key) {
         let value = if f.starts_with('r') {
-            answer(call).unwrap_or(&Datum::Nil)
+            ok_result(call).unwrap_or(&Datum::Nil)
         } else {
             &call.argument
         };
@@ -294,7 +300,7 @@ fn op(
     for (f, key, value) in tied::steps(call, EXPECTED)? {
         match f {
             "r" | "read" | "w" | "write" => push(f, &key, value),
-            _ => return Err(wrong_value(call, EXPECTED, tied::whole(call))),
+            _ => return Err(wrong_value(call, EXPECTED, tied::recorded(call))),
         }
     }
     Ok(Some(steps))

@@ -11,11 +11,11 @@ use super::check::{Decided, Refuted};
 use super::lower::BadCall;
 use super::report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration, UNSPECIFIC};
 use super::search::Found;
-use super::why::deed;
+use super::why::describe_call;
 use crate::budget::{Budget, Spent, Undecided};
 use crate::call::Calls;
 use crate::certificate::{Certificate, Linearization, Proof, Refusal};
-use crate::linearizable::{Options, is_worth_threads};
+use crate::linearizable::{Options, should_parallelize};
 use crate::necessary::Impossible;
 use crate::orders::{FoundOrder, ObjectOrders, OrdersEnd};
 use crate::sort::SortByInts;
@@ -30,7 +30,7 @@ pub(super) fn decide_parts(
 ) -> Result<Result<bool, Spent>, BadCall> {
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
     let budget = Budget::new(deadline, options.memory_limit_bytes);
-    let (parts, mut spent) = (lower(calls)?, None);
+    let (parts, mut exceeded) = (lower(calls)?, None);
     if parts.iter().any(|part| part.refuted_early(&budget).is_some()) {
         return Ok(Ok(false));
     }
@@ -38,16 +38,16 @@ pub(super) fn decide_parts(
         match part.refute(&budget) {
             Ok(None) => {}
             Ok(Some(_)) => return Ok(Ok(false)),
-            Err(limit) => spent = Some(limit),
+            Err(limit) => exceeded = Some(limit),
         }
     }
-    Ok(spent.map_or(Ok(true), Err))
+    Ok(exceeded.map_or(Ok(true), Err))
 }
 
 pub(super) fn check_parts(lower: Lower, calls: &Calls, options: &Options) -> Result<CallReport, BadCall> {
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
     let parts = lower(calls)?;
-    let in_parallel = is_worth_threads(parts.len(), calls.calls.len());
+    let in_parallel = should_parallelize(parts.len(), calls.calls.len());
     let threads = match in_parallel {
         true => rayon::current_num_threads().max(1),
         // Asking for their number would start them.
@@ -67,9 +67,9 @@ pub(super) fn check_parts(lower: Lower, calls: &Calls, options: &Options) -> Res
     let mut longest: Vec<usize> = (0..parts.len()).collect();
     longest.sort_by_ints(|at| std::cmp::Reverse(parts[*at].calls().len()));
     let decide_part = |budget: Budget, at: usize| {
-        let decided = match budget.look() {
+        let decided = match budget.check_deadline() {
             Ok(()) => parts[at].decide(calls, &budget),
-            Err(spent) => Decided::Unknown(spent, None),
+            Err(exceeded) => Decided::Unknown(exceeded, None),
         };
         (at, decided)
     };
@@ -97,7 +97,7 @@ fn refuted_early(calls: &Calls, part: &(dyn AnyPart + 'static), budget: &Budget)
         dead: Vec::new(),
         ops,
         minimal: true,
-        spent: None,
+        exceeded: None,
         verified: true,
     };
     Some(CallVerdict::Invalid(Box::new(counterexample(
@@ -168,7 +168,7 @@ fn together(
         match found {
             Decided::Linearizable(order) => orders.push(positions(&*parts[at], &order)),
             Decided::Refuted(found) => refuted.push((at, found)),
-            Decided::Unknown(spent, reached) => undecided.push((spent, parts[at].label(), reached)),
+            Decided::Unknown(exceeded, reached) => undecided.push((exceeded, parts[at].label(), reached)),
             Decided::Disagreement => disagreement = Some(parts[at].label()),
         }
     }
@@ -196,7 +196,7 @@ fn explained(
     let count = u32::try_from(refuted.len()).expect("a few");
     let limit = options.shrink_time_limit / count;
     let ops = refuted.iter().map(|(at, _)| parts[*at].calls().len()).sum();
-    let in_parallel = is_worth_threads(refuted.len(), ops);
+    let in_parallel = should_parallelize(refuted.len(), ops);
     let in_turn = (0..count).zip(refuted).collect();
     let explain_part = |budget: Budget, (turn, (at, found)): (u32, (usize, Refuted<String>))| {
         let budget = budget.share(1, count - turn);
@@ -245,11 +245,13 @@ fn counterexample(calls: &Calls, part: &dyn AnyPart, stuck: &super::Stuck<String
         });
         format!(
             "{UNSPECIFIC} {}{state}",
-            deed(&calls.calls[part.calls()[stuck.culprit as usize] as usize])
+            describe_call(&calls.calls[part.calls()[stuck.culprit as usize] as usize])
         )
     });
-    if let Some(spent) = stuck.spent {
-        reason.push_str(&format!(" (the counterexample was not shrunk further: {spent})"));
+    if let Some(exceeded) = stuck.exceeded {
+        reason.push_str(&format!(
+            " (the counterexample was not shrunk further: {exceeded})"
+        ));
     }
     CallsCounterexample {
         object: part.label(),
@@ -270,7 +272,7 @@ pub(super) fn find_orders(
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
     let of_part = |part: Box<dyn AnyPart>| {
         let budget = Budget::new(deadline, options.memory_limit_bytes);
-        let found = (budget.look()).and_then(|()| part.orders(calls, &budget));
+        let found = (budget.check_deadline()).and_then(|()| part.orders(calls, &budget));
         let order = |state: Option<&String>, ops: &[u32]| FoundOrder {
             order: positions(&*part, ops),
             state: state.cloned().unwrap_or_default(),
@@ -286,7 +288,7 @@ pub(super) fn find_orders(
             ),
             // `orders` asks for a search where a shortcut finds none.
             Ok(Found::Refuted(_)) => unreachable!("a search tells where it got stuck"),
-            Err(spent) => (OrdersEnd::Spent(*spent), Vec::new()),
+            Err(exceeded) => (OrdersEnd::Spent(*exceeded), Vec::new()),
         };
         ObjectOrders {
             object: part.label(),

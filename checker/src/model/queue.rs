@@ -5,10 +5,10 @@ use std::marker::PhantomData;
 
 use super::collection::{self, Action};
 use super::lower::{
-    BadCall, Named, Names, Object, Part, Symbols, answer, inserts_nil, may_have_happened, no_such, objects,
+    BadCall, Named, Names, Object, Part, Symbols, inserts_nil, may_have_happened, no_such, objects, ok_result,
 };
 use super::occupancy::impossible_empty;
-use super::why::{Case, Change, Question, deed, value};
+use super::why::{Case, Change, Question, describe_call, value};
 use super::{Model, Shortcut, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
@@ -177,7 +177,7 @@ impl<D: Discipline> Named for Queue<D> {
             let value = match op {
                 Op::RemoveSome if alone => return Ok(None),
                 Op::Insert(_) => &call.argument,
-                _ => answer(call).unwrap_or(&Datum::Nil),
+                _ => ok_result(call).unwrap_or(&Datum::Nil),
             };
             let key = match (&call.key, alone) {
                 (key, false) => key.clone(),
@@ -215,7 +215,7 @@ impl<D: Discipline> Named for Queue<D> {
             Op::Remove(element) => self.why_not_this(case, element),
             Op::Empty => {
                 let staying = case.before().find(|(_, op)| match op.op {
-                    Op::Insert(element) => stays(case, element),
+                    Op::Insert(element) => is_kept(case, element),
                     _ => false,
                 });
                 let because = match staying {
@@ -261,7 +261,7 @@ impl<D: Discipline> Queue<D> {
                 ),
             });
         }
-        let never = case.answer(&Question {
+        let never = case.explain_question(&Question {
             saw: saw.clone(),
             made: format!("{inserted} it"),
             at_first: false,
@@ -282,7 +282,7 @@ impl<D: Discipline> Queue<D> {
                 None => inserts().all(|(_, own)| own.end_ns.is_some_and(|end| end < op.start_ns)),
             };
             let mut others = case.shown().filter(|(_, op)| match op.op {
-                Op::Insert(other) => other != element && is_first(op) && stays(case, other),
+                Op::Insert(other) => other != element && is_first(op) && is_kept(case, other),
                 _ => false,
             });
             let is_within = |op: &TimedOp<Op>| {
@@ -298,15 +298,15 @@ impl<D: Discipline> Queue<D> {
             Some(format!(
                 "{saw} while {} was still there, though {} had returned before {} began",
                 value(&case.call(other).argument),
-                deed(case.call(first)),
-                deed(case.call(second)),
+                describe_call(case.call(first)),
+                describe_call(case.call(second)),
             ))
         })
     }
 }
 
 /// Whether no removal that could take this element had begun when the culprit completed.
-fn stays(case: &Case<'_, Op>, element: u32) -> bool {
+fn is_kept(case: &Case<'_, Op>, element: u32) -> bool {
     let removes = |op: &TimedOp<Op>| matches!(op.op, Op::RemoveSome) || op.op == Op::Remove(element);
     !case.others().any(|(_, op)| removes(op))
 }
@@ -326,7 +326,7 @@ fn too_few_removals(case: &Case<'_, Op>) -> Option<String> {
 
 /// Whether the call found that there is nothing to remove.
 fn finds_nothing(call: &Call) -> bool {
-    matches!(&*call.f, "dequeue" | "pop") && answer(call) == Some(&Datum::Nil)
+    matches!(&*call.f, "dequeue" | "pop") && ok_result(call) == Some(&Datum::Nil)
 }
 
 fn op<D: Discipline>(call: &Call, symbols: &mut Symbols) -> Result<Option<Op>, String> {
@@ -336,7 +336,7 @@ fn op<D: Discipline>(call: &Call, symbols: &mut Symbols) -> Result<Option<Op>, S
     match &*call.f {
         "enqueue" | "push" if call.argument == Datum::Nil => Err(inserts_nil(call)),
         "enqueue" | "push" => Ok(Some(Op::Insert(symbols.number(&call.argument)))),
-        "dequeue" | "pop" => Ok(Some(match answer(call) {
+        "dequeue" | "pop" => Ok(Some(match ok_result(call) {
             None => Op::RemoveSome,
             Some(Datum::Nil) => Op::Empty,
             Some(value) => Op::Remove(symbols.number(value)),
@@ -480,7 +480,7 @@ mod tests {
 
     /// Indeterminate ops leave a queue in any of millions of states, but one linearization is enough.
     #[test]
-    fn a_linearization_at_hand_is_found_among_millions() {
+    fn an_obvious_linearization_is_found_among_millions() {
         let queue: Queue<First> = Queue {
             names: Symbols::new().names(),
             discipline: PhantomData,
@@ -510,7 +510,7 @@ mod tests {
             names: Symbols::new().names(),
             discipline: PhantomData,
         };
-        let (mut spared, mut kept) = (0, 0);
+        let (mut removed, mut kept) = (0, 0);
         for seed in 0..cases(500) {
             let mut choices = Choices::new(seed + (1 << 46));
             let mut ops = sample::<D>(&mut choices, 4, 14);
@@ -534,24 +534,24 @@ mod tests {
                 .collect();
             let alone = by_search(&queue, &part, &Budget::new(None, usize::MAX), false);
             assert!(matches!(alone, Ok(Found::Stuck { .. })), "seed {seed}: {ops:#?}");
-            spared += part.len() - stuck.ops.len();
+            removed += part.len() - stuck.ops.len();
             kept += stuck.ops.iter().filter(|at| is_unknown(at)).count();
         }
         assert!(
-            spared > 2 * kept && kept > 0,
-            "{}: {spared} spared, {kept} kept",
+            removed > 2 * kept && kept > 0,
+            "{}: {removed} spared, {kept} kept",
             D::NAME
         );
     }
 
     #[test]
-    fn counterexamples_hold_no_removals_that_could_not_have_helped() {
+    fn counterexamples_contain_no_irrelevant_removals() {
         needs_no_more::<First>();
         needs_no_more::<Any>();
     }
 
     #[test]
-    fn nothing_cannot_be_inserted() {
+    fn nil_cannot_be_inserted() {
         let text = r#"{"type":"invoke","process":0,"f":"enqueue","value":null,"index":0}
 {"type":"ok","process":0,"f":"enqueue","value":null,"index":1}"#;
         let file = format!("[{}]", text.replace('\n', ","));

@@ -2,8 +2,10 @@
 //! [`Calls::initial`]. A delete is a write of nil.
 
 use super::initial::{Touch, unwritten};
-use super::lower::{BadCall, Named, Names, Part, Symbols, answer, may_have_happened, no_such, objects, pair};
-use super::why::{Case, Change, Question, deed, value};
+use super::lower::{
+    BadCall, Named, Names, Part, Symbols, may_have_happened, no_such, objects, ok_result, pair,
+};
+use super::why::{Case, Change, Question, describe_call, value};
 use super::{Model, Shortcut, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
@@ -64,11 +66,11 @@ impl Model for Register {
         let Some(key) = key_ops(ops) else { return Ok(None) };
         let positions = |ops: &[u32]| ops.iter().map(|at| key.ops[*at as usize].op).collect();
         Ok(match zones::check(&key) {
-            zones::Answer::NotApplicable => None,
-            zones::Answer::Linearizable => {
+            zones::ZoneResult::NotApplicable => None,
+            zones::ZoneResult::Linearizable => {
                 zones::linearize(&key).map(|order| Shortcut::Linearizable(positions(&order)))
             }
-            zones::Answer::Violations(witnesses) => {
+            zones::ZoneResult::Violations(witnesses) => {
                 Some(Shortcut::NotLinearizable(positions(&witnesses[0].ops)))
             }
         })
@@ -127,9 +129,9 @@ impl Named for Register {
             Op::Read(_) | Op::NotHeld(_) => Change::Nothing,
         };
         let name = self.names.of(seen);
-        case.answer(&Question {
+        case.explain_question(&Question {
             saw: match is_cas {
-                true => format!("{} succeeded", deed(case.call(case.culprit))),
+                true => format!("{} succeeded", describe_call(case.call(case.culprit))),
                 false => format!("{} read {}", case.who(case.culprit), value(name)),
             },
             made: format!("wrote {}", value(name)),
@@ -197,7 +199,7 @@ fn key_ops(ops: &[TimedOp<Op>]) -> Option<KeyOps> {
 
 fn op(call: &Call, is_failed_compare: bool, symbols: &mut Symbols) -> Result<Option<Op>, String> {
     match &*call.f {
-        "read" | "r" => Ok(answer(call).map(|value| Op::Read(symbols.number(value)))),
+        "read" | "r" => Ok(ok_result(call).map(|value| Op::Read(symbols.number(value)))),
         "write" | "w" => Ok(may_have_happened(call).then(|| Op::Write(symbols.number(&call.argument)))),
         "delete" => Ok(may_have_happened(call).then(|| Op::Write(symbols.number(&Datum::Nil)))),
         "cas" => {

@@ -108,8 +108,8 @@ pub(super) fn by_search<M: Model>(
     };
     let found = frontier::search(&machine, &timed(&machine, ops, numbers), budget, trace)?;
     Ok(match found {
-        frontier::Answer::Linearizable(order) => Found::Linearizable(order),
-        frontier::Answer::Stuck(stuck) => Found::Stuck {
+        frontier::SearchResult::Linearizable(order) => Found::Linearizable(order),
+        frontier::SearchResult::Stuck(stuck) => Found::Stuck {
             culprit: stuck.culprit,
             dead: with_states(stuck.dead),
             longest: with_states(stuck.longest),

@@ -3,7 +3,7 @@
 //! for `add`.
 
 use super::lower::{
-    BadCall, Named, Names, Object, Part, Symbols, answer, may_have_happened, no_such, objects, wrong_value,
+    BadCall, Named, Names, Object, Part, Symbols, may_have_happened, no_such, objects, ok_result, wrong_value,
 };
 use super::why::{Case, Change, QUESTIONS_MAX, Question, value};
 use super::{Model, Shortcut, TimedOp, grow_only};
@@ -68,7 +68,7 @@ impl Model for Set {
                 }
                 true
             }
-            Op::Contains(value, answer) => elements.binary_search(value).is_ok() == *answer,
+            Op::Contains(value, result) => elements.binary_search(value).is_ok() == *result,
             Op::Read(all) => **all == **elements,
             Op::Nothing => true,
         })
@@ -86,7 +86,7 @@ impl Model for Set {
         let (adds, is_in) = (matches!(op, Op::Add(_)), elements.binary_search(element).is_ok());
         match other {
             Op::Read(all) => adds != is_in && all.binary_search(element).is_ok() == adds,
-            Op::Contains(asked, answer) => adds != is_in && asked == element && *answer == adds,
+            Op::Contains(queried, result) => adds != is_in && queried == element && *result == adds,
             _ => other.element() == Some(*element) && other != op,
         }
     }
@@ -134,7 +134,7 @@ impl Named for Set {
         let alone = !calls
             .calls
             .iter()
-            .any(|call| is_read(&call.f) && answer(call).is_some());
+            .any(|call| is_read(&call.f) && ok_result(call).is_some());
         let mut symbols = Symbols::new();
         let objects = objects(calls, |call| {
             let Some(op) = op(call, &mut symbols)? else {
@@ -170,7 +170,7 @@ impl Named for Set {
 
     fn why(&self, case: &Case<'_, Op>) -> Option<String> {
         match case.culprit() {
-            Op::Contains(element, is_in) => self.ask(case, *element, *is_in),
+            Op::Contains(element, is_in) => self.explain_element(case, *element, *is_in),
             Op::Read(all) => {
                 // Do not blame an element whose ops are not shown.
                 let hidden = case.others().filter(|(at, _)| !case.shown.contains(at));
@@ -188,10 +188,10 @@ impl Named for Set {
                     op => op.element().into_iter().collect(),
                 });
                 let lacking = seen.filter(|element| all.binary_search(element).is_err());
-                let mut asked = surplus
+                let mut queried = surplus
                     .chain(lacking.map(|element| (element, false)))
                     .take(QUESTIONS_MAX);
-                let element = asked.find_map(|(element, is_in)| self.ask(case, element, is_in));
+                let element = queried.find_map(|(element, is_in)| self.explain_element(case, element, is_in));
                 element.or_else(|| self.why_not_both(case, all))
             }
             Op::Add(_) | Op::Remove(_) | Op::Nothing => None,
@@ -232,7 +232,7 @@ impl Set {
     }
 
     /// Explains why the culprit cannot have observed this element as present, or as absent.
-    fn ask(&self, case: &Case<'_, Op>, element: u32, is_in: bool) -> Option<String> {
+    fn explain_element(&self, case: &Case<'_, Op>, element: u32, is_in: bool) -> Option<String> {
         let name = self.names.of(element);
         let who = case.who(case.culprit);
         let change = |op: &Op| match op {
@@ -247,7 +247,7 @@ impl Set {
             Op::Read(all) => all.binary_search(&element).is_ok() != is_in,
             _ => false,
         };
-        case.answer(&Question {
+        case.explain_question(&Question {
             saw: match (case.culprit(), is_in) {
                 (Op::Read(_), true) => format!("{who}'s read has {}", value(name)),
                 (Op::Read(_), false) => format!("{who}'s read lacks {}", value(name)),
@@ -296,12 +296,12 @@ pub(super) fn op(call: &Call, symbols: &mut Symbols) -> Result<Option<Op>, Strin
     Ok(match &*call.f {
         f if is_addition(f) => may_have_happened(call).then(|| Op::Add(symbols.number(&call.argument))),
         "remove" => may_have_happened(call).then(|| Op::Remove(symbols.number(&call.argument))),
-        "contains" => match answer(call) {
-            Some(Datum::Bool(answer)) => Some(Op::Contains(symbols.number(&call.argument), *answer)),
+        "contains" => match ok_result(call) {
+            Some(Datum::Bool(result)) => Some(Op::Contains(symbols.number(&call.argument), *result)),
             Some(other) => return Err(wrong_value(call, "true or false", other)),
             None => None,
         },
-        f if is_read(f) => match answer(call) {
+        f if is_read(f) => match ok_result(call) {
             Some(all) => {
                 let elements = elements(call, all)?;
                 let mut elements: Vec<u32> =

@@ -22,7 +22,7 @@ const VERIFY_TIME: Duration = Duration::from_secs(5);
 pub(super) struct Shrunk {
     pub(super) ops: Vec<u32>,
     /// The limit that stopped shrinking early, if any.
-    pub(super) spent: Option<Spent>,
+    pub(super) exceeded: Option<Spent>,
     pub(super) verified: bool,
 }
 
@@ -45,25 +45,25 @@ pub(super) fn shrink<M: Model>(
         last: (end, blame.culprit),
         kept,
         limits: limits.clone().of_bytes(MEMORY_BYTES),
-        spent: None,
+        exceeded: None,
     };
     let can_forget = ops.can_forget();
     let mut before = usize::MAX;
-    while shrinker.kept.len() < before && shrinker.spent.is_none() {
+    while shrinker.kept.len() < before && shrinker.exceeded.is_none() {
         before = shrinker.kept.len();
         if can_forget {
-            shrinker.spare(&|_| Some(None));
+            shrinker.try_remove(&|_| Some(None));
             continue;
         }
-        shrinker.spare(&|at| ops.is_pure(at).then_some(None));
-        shrinker.spare(&|at| ops.group(at).map(Some));
+        shrinker.try_remove(&|at| ops.is_pure(at).then_some(None));
+        shrinker.try_remove(&|at| ops.group(at).map(Some));
     }
-    shrinker.spare_idle();
+    shrinker.remove_idle();
     let budget = budget.within(VERIFY_TIME).of_bytes(MEMORY_BYTES);
-    let second = ops.part(&shrinker.kept, shrinker.last).second_opinion(&budget);
+    let second = ops.part(&shrinker.kept, shrinker.last).cross_check(&budget);
     (second != Ok(true)).then(|| Shrunk {
         verified: second == Ok(false),
-        spent: shrinker.spent,
+        exceeded: shrinker.exceeded,
         ops: shrinker.kept,
     })
 }
@@ -75,13 +75,13 @@ struct Shrinker<'a, M: Model> {
     last: Return,
     kept: Vec<u32>,
     limits: Budget,
-    spent: Option<Spent>,
+    exceeded: Option<Spent>,
 }
 
 impl<M: Model> Shrinker<'_, M> {
     /// Removes as many as possible of the ops that `unit` selects, by group or individually, in chunks of decreasing
     /// size (Zeller and Hildebrandt's ddmin, TSE 2002).
-    fn spare(&mut self, unit: &dyn Fn(u32) -> Option<Option<u32>>) {
+    fn try_remove(&mut self, unit: &dyn Fn(u32) -> Option<Option<u32>>) {
         let mut units: Vec<(u64, u32)> = (self.kept.iter())
             .filter_map(|at| {
                 let unit = unit(*at)?;
@@ -93,25 +93,25 @@ impl<M: Model> Shrinker<'_, M> {
             .chunk_by(|a, b| a.0 == b.0)
             .map(|unit| unit.iter().map(|(_, at)| *at).collect())
             .collect();
-        let mut bunch = units.len().div_ceil(2);
-        while bunch > 0 {
-            let mut stay = Vec::new();
-            for part in units.chunks(bunch) {
-                if self.spent.is_some() {
+        let mut chunk_len = units.len().div_ceil(2);
+        while chunk_len > 0 {
+            let mut remaining = Vec::new();
+            for part in units.chunks(chunk_len) {
+                if self.exceeded.is_some() {
                     return;
                 }
                 if !self.try_without(part) {
-                    stay.extend_from_slice(part);
+                    remaining.extend_from_slice(part);
                 }
             }
-            units = stay;
-            bunch = if bunch == 1 { 0 } else { bunch.div_ceil(2) };
+            units = remaining;
+            chunk_len = if chunk_len == 1 { 0 } else { chunk_len.div_ceil(2) };
         }
     }
 
     /// Removes the indeterminate ops that earlier ones can replace (`Model::effects_max`). Their number depends on all
     /// other ops, so this step runs last. The result needs no new check, because the same orders explain it.
-    fn spare_idle(&mut self) {
+    fn remove_idle(&mut self) {
         let mut idle: FxHashSet<u32> = FxHashSet::default();
         for (mut all, effects_max) in self.ops.interchangeable(&self.kept, self.last) {
             all.sort_by_ints(|at| (self.ops.start_ns(*at), *at));
@@ -121,14 +121,14 @@ impl<M: Model> Shrinker<'_, M> {
     }
 
     fn try_without(&mut self, units: &[Vec<u32>]) -> bool {
-        if let Err(spent) = self.limits.spend_steps(self.kept.len(), 0) {
-            self.spent = Some(spent);
+        if let Err(exceeded) = self.limits.spend_steps(self.kept.len(), 0) {
+            self.exceeded = Some(exceeded);
             return false;
         }
-        let mut spared: Vec<u32> = units.concat();
-        spared.sort_unstable();
+        let mut removed: Vec<u32> = units.concat();
+        removed.sort_unstable();
         let kept: Vec<u32> = (self.kept.iter().copied())
-            .filter(|at| spared.binary_search(at).is_err())
+            .filter(|at| removed.binary_search(at).is_err())
             .collect();
         match self.ops.part(&kept, self.last).refute(&self.limits) {
             Ok(Some(_)) => {
@@ -136,8 +136,8 @@ impl<M: Model> Shrinker<'_, M> {
                 true
             }
             Ok(None) => false,
-            Err(spent) => {
-                self.spent = Some(spent);
+            Err(exceeded) => {
+                self.exceeded = Some(exceeded);
                 false
             }
         }

@@ -13,8 +13,8 @@ pub(super) type Return = (u64, u32);
 
 /// Ops, identified by their positions, and the model that they are checked against.
 pub(super) struct Subject<'a, M: Model> {
-    whole: &'a M,
-    /// Replaces `whole` if ops were erased.
+    full_model: &'a M,
+    /// Replaces `full_model` if ops were erased.
     reduced: Option<M>,
     ops: Cow<'a, [TimedOp<M::Op>]>,
 }
@@ -22,14 +22,14 @@ pub(super) struct Subject<'a, M: Model> {
 impl<'a, M: Model> Subject<'a, M> {
     pub(super) fn new(model: &'a M, ops: &'a [TimedOp<M::Op>]) -> Self {
         Self {
-            whole: model,
+            full_model: model,
             reduced: None,
             ops: ops.into(),
         }
     }
 
     fn model(&self) -> &M {
-        self.reduced.as_ref().unwrap_or(self.whole)
+        self.reduced.as_ref().unwrap_or(self.full_model)
     }
 
     pub(super) fn count(&self) -> u32 {
@@ -67,7 +67,7 @@ impl<'a, M: Model> Subject<'a, M> {
     }
 
     /// Whether the ops are linearizable, by the independent depth-first search.
-    pub(super) fn second_opinion(&self, budget: &Budget) -> Result<bool, Spent> {
+    pub(super) fn cross_check(&self, budget: &Budget) -> Result<bool, Spent> {
         depth_first::is_linearizable(self.model(), &self.ops, budget)
     }
 
@@ -79,7 +79,7 @@ impl<'a, M: Model> Subject<'a, M> {
             op
         };
         Subject {
-            whole: self.model(),
+            full_model: self.model(),
             reduced: None,
             ops: kept.iter().map(op).collect(),
         }

@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashSet;
 
-use super::lower::{BadCall, answer};
+use super::lower::{BadCall, ok_result};
 use super::{BuiltIn, rules};
 use crate::call::{Call, Calls, Datum, short};
 
@@ -31,8 +31,8 @@ pub(super) fn model(calls: &Calls) -> Result<BuiltIn, String> {
         }
     }
     let has = |names: &[&str]| names.iter().any(|name| functions.contains(name));
-    let answers = |f: &str, is: fn(&Datum) -> bool| {
-        (calls.calls.iter()).any(|call| &*call.f == f && answer(call).is_some_and(is))
+    let has_result = |f: &str, is: fn(&Datum) -> bool| {
+        (calls.calls.iter()).any(|call| &*call.f == f && ok_result(call).is_some_and(is))
     };
     if let Some((_, what_to_do)) = KNOWN.iter().find(|(f, _)| has(&[f])) {
         return Err((*what_to_do).to_owned());
@@ -71,8 +71,8 @@ pub(super) fn model(calls: &Calls) -> Result<BuiltIn, String> {
         // process number, which identifies the owner.
         let gives_token = |call: &Call| {
             matches!(&*call.f, "acquire" | "lock")
-                && answer(call).is_some_and(|told| {
-                    told.as_int().is_some() && *told != call.argument && *told != call.process
+                && ok_result(call).is_some_and(|returned| {
+                    returned.as_int().is_some() && *returned != call.argument && *returned != call.process
                 })
         };
         let is_fenced = calls.calls.iter().any(gives_token);
@@ -101,14 +101,15 @@ pub(super) fn model(calls: &Calls) -> Result<BuiltIn, String> {
             Some((_, call)) => Err(no_register(call)),
         };
     }
-    let reads_all = answers("read", |value| value.elements().is_some());
+    let reads_all = has_result("read", |value| value.elements().is_some());
     if has(&["remove", "contains"]) || reads_all {
         return Ok(match has(&["append"]) {
             true => BuiltIn::ListAppend,
             false => BuiltIn::Set,
         });
     }
-    let counts = has(&["add", "increment", "decrement"]) && answers("read", |value| value.as_int().is_some());
+    let counts =
+        has(&["add", "increment", "decrement"]) && has_result("read", |value| value.as_int().is_some());
     if counts {
         return Ok(BuiltIn::Counter);
     }
@@ -134,7 +135,7 @@ fn are_lists(calls: &Calls) -> bool {
     let any = |is: &dyn Fn(&str, &Datum) -> bool| calls.calls.iter().any(|call| has(&call.argument, is));
     let reads_list = |call: &Call| {
         let is_list = |_: &str, value: &Datum| value.elements().is_some();
-        answer(call).is_some_and(|answer| has(answer, &is_list))
+        ok_result(call).is_some_and(|result| has(result, &is_list))
     };
     any(&|f, _| f == "append") || (!any(&|f, _| f.starts_with('w')) && calls.calls.iter().any(reads_list))
 }
@@ -145,7 +146,8 @@ fn is_collection(value: &Datum) -> bool {
 
 /// A read that returned a collection although only single values were written, which rules out a register.
 fn read_of_singles(calls: &Calls) -> Option<(u32, &Call)> {
-    let is_read = |call: &Call| answer(call).is_some_and(is_collection) && matches!(&*call.f, "read" | "r");
+    let is_read =
+        |call: &Call| ok_result(call).is_some_and(is_collection) && matches!(&*call.f, "read" | "r");
     let read = (0..).zip(&calls.calls).find(|(_, call)| is_read(call))?;
     let written = |call: &Call| match &*call.f {
         "write" | "w" => is_collection(&call.argument),
@@ -172,21 +174,21 @@ fn no_register(read: &Call) -> String {
 
 /// Whether all reads returned collections of individually written values, which indicates a set.
 fn are_sets(calls: &Calls) -> bool {
-    let answers = || {
+    let has_result = || {
         calls
             .calls
             .iter()
             .filter(|call| &*call.f == "read")
-            .filter_map(answer)
+            .filter_map(ok_result)
     };
-    if answers().any(|answer| matches!(answer, Datum::Set(_))) {
-        return answers().all(|answer| is_collection(answer) || *answer == Datum::Nil);
+    if has_result().any(|result| matches!(result, Datum::Set(_))) {
+        return has_result().all(|result| is_collection(result) || *result == Datum::Nil);
     }
     let written = calls.calls.iter().filter(|call| &*call.f == "write");
     let written: FxHashSet<&Datum> = written.map(|call| &call.argument).collect();
-    answers().all(|answer| match answer.elements() {
+    has_result().all(|result| match result.elements() {
         Some(elements) => elements.into_iter().all(|element| written.contains(element)),
-        None => *answer == Datum::Nil,
+        None => *result == Datum::Nil,
     })
 }
 

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use rustc_hash::FxHashMap;
 
 use super::TimedOp;
-use super::lower::{Names, Object, answer, wrong_value};
+use super::lower::{Names, Object, ok_result, wrong_value};
 use crate::call::{Call, Datum};
 
 /// A step of a transaction.
@@ -20,32 +20,32 @@ pub(super) trait Step {
 pub(super) fn within<'a>(call: &Call, key: &'a Datum) -> Cow<'a, Datum> {
     match &call.key {
         None => Cow::Borrowed(key),
-        Some(whole) => Cow::Owned(Datum::Vector(vec![whole.clone(), key.clone()])),
+        Some(recorded) => Cow::Owned(Datum::Vector(vec![recorded.clone(), key.clone()])),
     }
 }
 
 /// The value of a transaction: that of its completion, or that of its invocation if the completion has none.
-pub(super) fn whole(call: &Call) -> &Datum {
-    let told = answer(call).filter(|value| **value != Datum::Nil);
-    told.unwrap_or(&call.argument)
+pub(super) fn recorded(call: &Call) -> &Datum {
+    let reported = ok_result(call).filter(|value| **value != Datum::Nil);
+    reported.unwrap_or(&call.argument)
 }
 
 /// A step as recorded: the function, the key and the value.
-pub(super) type Told<'a> = (&'a str, Cow<'a, Datum>, &'a Datum);
+pub(super) type RecordedStep<'a> = (&'a str, Cow<'a, Datum>, &'a Datum);
 
 /// The steps of a transaction. If the completion has no value, the results of its reads are unknown and the reads are
 /// omitted. They are kept if the invocation contains their results, as in histories that Knossos has completed.
-pub(super) fn steps<'a>(call: &'a Call, expected: &str) -> Result<Vec<Told<'a>>, String> {
-    let is_told = answer(call).is_some_and(|value| *value != Datum::Nil);
-    let bad = || wrong_value(call, expected, whole(call));
+pub(super) fn steps<'a>(call: &'a Call, expected: &str) -> Result<Vec<RecordedStep<'a>>, String> {
+    let has_result = ok_result(call).is_some_and(|value| *value != Datum::Nil);
+    let bad = || wrong_value(call, expected, recorded(call));
     let mut steps = Vec::new();
-    for part in whole(call).elements().ok_or_else(bad)? {
+    for part in recorded(call).elements().ok_or_else(bad)? {
         let part = part.elements().ok_or_else(bad)?;
         let [f, key, value] = part[..] else {
             return Err(bad());
         };
         let f = f.as_name().ok_or_else(bad)?;
-        if is_told || !f.starts_with('r') || *value != Datum::Nil {
+        if has_result || !f.starts_with('r') || *value != Datum::Nil {
             steps.push((f, within(call, key), value));
         }
     }

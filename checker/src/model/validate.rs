@@ -27,7 +27,7 @@ pub enum Flaw {
     },
     /// The model would have returned a different response.
     #[error("the model's response differs from that of op {0}")]
-    WrongAnswer(u32),
+    WrongResult(u32),
     /// The order may be valid, but after this op the object has more possible states than the validator tracks.
     /// This happens with ops whose responses are unknown.
     #[error("at op {0} the object had too many possible states to track")]
@@ -50,7 +50,7 @@ impl Flaw {
                 op: name(op),
                 after: name(after),
             },
-            Self::WrongAnswer(op) => Self::WrongAnswer(name(op)),
+            Self::WrongResult(op) => Self::WrongResult(name(op)),
             Self::TooManyStates(op) => Self::TooManyStates(name(op)),
         }
     }
@@ -81,12 +81,12 @@ pub fn validate<M: Model>(model: &M, ops: &[TimedOp<M::Op>], order: &[u32]) -> R
             latest = Some(*at);
         }
         if let [state] = states.as_mut_slice()
-            && let Some(answers_so) = model.advance(state, &op.op)
+            && let Some(is_legal) = model.advance(state, &op.op)
         {
-            if answers_so {
+            if is_legal {
                 continue;
             }
-            return Err(Flaw::WrongAnswer(*at));
+            return Err(Flaw::WrongResult(*at));
         }
         followed += states.len() - 1;
         let mut after: HashSet<M::State> = HashSet::new();
@@ -97,7 +97,7 @@ pub fn validate<M: Model>(model: &M, ops: &[TimedOp<M::Op>], order: &[u32]) -> R
             }
         }
         if after.is_empty() {
-            return Err(Flaw::WrongAnswer(*at));
+            return Err(Flaw::WrongResult(*at));
         }
         states = after.into_iter().collect();
     }

@@ -15,7 +15,7 @@ use crate::history::Outcome;
 pub(super) const QUESTIONS_MAX: usize = 16;
 
 /// The maximum length of a call's description in a sentence, in characters.
-const DEED_CHARS: usize = 60;
+const CALL_CHARS: usize = 60;
 
 /// A non-linearizable object and its counterexample.
 pub(super) struct Case<'a, O> {
@@ -102,7 +102,11 @@ impl<O> Case<'_, O> {
 
     /// Describes an op that preceded the culprit: "process 0's add 2 had returned 1.0 ms before the read began".
     pub(super) fn returned(&self, op: u32) -> String {
-        format!("{} had returned {}", deed(self.call(op)), self.before_culprit(op))
+        format!(
+            "{} had returned {}",
+            describe_call(self.call(op)),
+            self.before_culprit(op)
+        )
     }
 
     /// Describes the gap between such an op and the culprit: "1.0 ms before the read began".
@@ -117,7 +121,7 @@ impl<O> Case<'_, O> {
     }
 
     /// Explains why the culprit's observation is impossible. Returns `None` if this question does not explain it.
-    pub(super) fn answer(&self, question: &Question<'_, O>) -> Option<String> {
+    pub(super) fn explain_question(&self, question: &Question<'_, O>) -> Option<String> {
         let change = |op: &TimedOp<O>| (question.change)(&op.op);
         let Question { saw, made, .. } = question;
         // The latest end of the ops that may have established the condition.
@@ -126,7 +130,7 @@ impl<O> Case<'_, O> {
         if last_so.is_none() && !question.at_first {
             return Some(format!("{saw}, but {}", self.never(question)));
         }
-        let is_after = |moment: u64| last_so.is_none_or(|last| last < moment);
+        let is_after = |time: u64| last_so.is_none_or(|last| last < time);
         let again = match made.is_empty() {
             true => String::new(),
             false => format!(", and no op {made} since"),
@@ -143,7 +147,7 @@ impl<O> Case<'_, O> {
             let showed = match (change(&self.ops[op as usize]), question.showed) {
                 (Change::Not, _) if !question.ended.is_empty() && is_long(self.call(op)) => format!(
                     "{}, which {}, had returned {}",
-                    deed(self.call(op)),
+                    describe_call(self.call(op)),
                     question.ended,
                     self.before_culprit(op)
                 ),
@@ -154,14 +158,14 @@ impl<O> Case<'_, O> {
         }
         let start_ns = self.ops[self.culprit as usize].start_ns;
         let end = (self.end_ns(), self.culprit);
-        let mut rivals = self.shown().filter(|(at, op)| {
+        let mut competitors = self.shown().filter(|(at, op)| {
             let has_returned = op.end_ns.is_some_and(|end_ns| (end_ns, *at) < end);
             change(op) == Change::Takes && has_returned && is_after(op.start_ns.min(start_ns))
         });
-        let (rival, _) = rivals.next()?;
-        let rival = deed(self.call(rival));
+        let (competitor, _) = competitors.next()?;
+        let competitor = describe_call(self.call(competitor));
         Some(format!(
-            "{saw}, and {rival} succeeded at the same time, though no op {made} in between"
+            "{saw}, and {competitor} succeeded at the same time, though no op {made} in between"
         ))
     }
 
@@ -175,14 +179,14 @@ impl<O> Case<'_, O> {
             .iter()
             .filter(|call| call.outcome == Outcome::Fail);
         if let Some(call) = failed.find(|call| is_of_object(call) && (question.failed)(call)) {
-            return format!("{} failed", deed(call).trim_end_matches(" failed"));
+            return format!("{} failed", describe_call(call).trim_end_matches(" failed"));
         }
         let later = (0..).zip(self.ops).filter(|(_, op)| op.start_ns > self.end_ns());
         let later = later.filter(|(_, op)| (question.change)(&op.op) == Change::So);
         match later.min_by_key(|(_, op)| op.start_ns) {
             Some((op, later)) => format!(
                 "{} began only {} after the {} had returned",
-                deed(self.call(op)),
+                describe_call(self.call(op)),
                 self.gap(self.end_ns(), later.start_ns),
                 noun(culprit)
             ),
@@ -192,7 +196,7 @@ impl<O> Case<'_, O> {
 }
 
 /// Describes a call: "process 0's add 2", or "process 0's transaction" if the text is long.
-pub(super) fn deed(call: &Call) -> String {
+pub(super) fn describe_call(call: &Call) -> String {
     let text = call.to_string();
     let what = if is_long(call) { noun(call) } else { &text };
     format!("process {}'s {what}", call.process)
@@ -200,7 +204,7 @@ pub(super) fn deed(call: &Call) -> String {
 
 /// Whether the text of a call is too long for a sentence.
 fn is_long(call: &Call) -> bool {
-    call.to_string().chars().count() > DEED_CHARS
+    call.to_string().chars().count() > CALL_CHARS
 }
 
 /// The noun for a call, to follow "the".

@@ -17,10 +17,10 @@ use std::time::{Duration, Instant};
 
 use crate::budget::Budget;
 use crate::history::{Action, History, NodeName, OpIndex, Outcome, ReadModeId};
-use crate::ledger::{Ledger, Unwritten, by_key, observed, written};
 use crate::linearizable::{Decision, decide};
 use crate::lower::{KeyOps, split};
 use crate::sort::SortByInts;
+use crate::write_index::{Unwritten, WriteIndex, by_key, observed, written};
 
 /// The staleness of one successful read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,11 +65,11 @@ pub struct Staleness {
 /// a value existed. To measure one read mode against its own reads only, pass [`History::for_read_mode`].
 #[must_use]
 pub fn staleness(history: &History) -> Staleness {
-    let ledger = Ledger::new(history);
+    let write_index = WriteIndex::new(history);
     let mut found = Staleness::default();
     for (_, positions) in by_key(history) {
-        let key = KeyReads::new(&ledger, &positions);
-        let has_versions = positions.iter().any(|p| ledger.op(*p).version.is_some());
+        let key = KeyReads::new(&write_index, &positions);
+        let has_versions = positions.iter().any(|p| write_index.op(*p).version.is_some());
         if has_versions {
             let before = found.reads.len();
             versions::measure(&key, &mut found);
@@ -108,27 +108,30 @@ fn is_linearizable(history: &History, positions: &[u32]) -> bool {
 
 /// The maximum number of versions by which any of these reads is behind in every order of the writes. Uses real
 /// time only and ignores reported versions. The ops must have the same key and unique values.
-pub(crate) fn versions_behind_max(ledger: &Ledger<'_>, positions: &[u32]) -> u64 {
+pub(crate) fn versions_behind_max(write_index: &WriteIndex<'_>, positions: &[u32]) -> u64 {
     let mut found = Staleness::default();
-    values::measure(&KeyReads::new(ledger, positions), &mut found);
+    values::measure(&KeyReads::new(write_index, positions), &mut found);
     let behind = found.reads.iter().map(|read| read.versions_behind);
     behind.max().unwrap_or(0)
 }
 
 /// The ops of one key.
 struct KeyReads<'a> {
-    ledger: &'a Ledger<'a>,
+    write_index: &'a WriteIndex<'a>,
     positions: &'a [u32],
 }
 
 impl<'a> KeyReads<'a> {
-    fn new(ledger: &'a Ledger<'a>, positions: &'a [u32]) -> Self {
-        Self { ledger, positions }
+    fn new(write_index: &'a WriteIndex<'a>, positions: &'a [u32]) -> Self {
+        Self {
+            write_index,
+            positions,
+        }
     }
 
     fn has_unique_values(&self) -> bool {
-        self.positions.iter().map(|p| self.ledger.op(*p)).all(|op| {
-            let writers = written(op).and_then(|value| self.ledger.writers(op.key, value));
+        self.positions.iter().map(|p| self.write_index.op(*p)).all(|op| {
+            let writers = written(op).and_then(|value| self.write_index.writers(op.key, value));
             writers.is_none_or(|writers| writers.count == 1)
         })
     }
@@ -136,24 +139,24 @@ impl<'a> KeyReads<'a> {
     /// The positions of the successful reads.
     fn reads(&self) -> impl Iterator<Item = u32> {
         let is_read = |p: &u32| {
-            let op = self.ledger.op(*p);
+            let op = self.write_index.op(*p);
             op.action == Action::Read && op.outcome == Outcome::Ok && op.observed.is_some()
         };
         self.positions.iter().copied().filter(is_read)
     }
 
     fn anomaly(&self, position: u32) -> Option<ReadAnomaly> {
-        let op = self.ledger.op(position);
-        match self.ledger.unwritten(op, observed(op)?)? {
+        let op = self.write_index.op(position);
+        match self.write_index.unwritten(op, observed(op)?)? {
             Unwritten::Phantom => Some(ReadAnomaly::Phantom),
             Unwritten::Future => Some(ReadAnomaly::Future),
         }
     }
 
     fn finding(&self, position: u32, versions_behind: u64, behind_ns: u64) -> ReadStaleness {
-        let op = self.ledger.op(position);
+        let op = self.write_index.op(position);
         ReadStaleness {
-            op: self.ledger.history.index_of(position as usize),
+            op: self.write_index.history.index_of(position as usize),
             read_mode: op.read_mode,
             served_by: op.served_by,
             invoked_ns: op.invoked_ns,

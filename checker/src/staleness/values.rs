@@ -4,8 +4,8 @@ use rustc_hash::FxHashMap;
 
 use super::{KeyReads, Staleness};
 use crate::history::{Action, Outcome, Value};
-use crate::ledger::{observed, written};
 use crate::sort::SortByInts;
+use crate::write_index::{observed, written};
 
 /// The earliest time at which a value can have existed, and the time by which it certainly existed.
 #[derive(Clone, Copy)]
@@ -31,7 +31,7 @@ pub(super) fn measure(key: &KeyReads<'_>, found: &mut Staleness) {
     }
     let mut questions = Vec::new();
     for position in key.reads() {
-        let read = key.ledger.op(position);
+        let read = key.write_index.op(position);
         if key.anomaly(position).is_some() {
             found.reads.push(key.finding(position, 0, 0));
             continue;
@@ -59,7 +59,7 @@ pub(super) fn measure(key: &KeyReads<'_>, found: &mut Staleness) {
 
 fn spans(key: &KeyReads<'_>) -> FxHashMap<Value, Span> {
     let mut spans: FxHashMap<Value, Span> = FxHashMap::default();
-    for op in key.positions.iter().map(|p| key.ledger.op(*p)) {
+    for op in key.positions.iter().map(|p| key.write_index.op(*p)) {
         if let Some(value) = written(op) {
             spans.insert(
                 value,
@@ -70,7 +70,7 @@ fn spans(key: &KeyReads<'_>) -> FxHashMap<Value, Span> {
             );
         }
     }
-    for (position, op) in key.positions.iter().map(|p| (*p, key.ledger.op(*p))) {
+    for (position, op) in key.positions.iter().map(|p| (*p, key.write_index.op(*p))) {
         let seen = match (op.action, op.outcome) {
             (Action::Cas { from, .. }, Outcome::Ok) => Some(from),
             _ if key.anomaly(position).is_some() => None,
@@ -101,7 +101,7 @@ fn count(by_start: &[Span], mut questions: Vec<Question>) -> Vec<(Question, u64)
     questions.sort_by_ints(|q| (q.before, q.position));
     let mut tree = vec![0_u64; by_start.len() + 1];
     let mut entered = 0;
-    let mut answers = Vec::with_capacity(questions.len());
+    let mut results = Vec::with_capacity(questions.len());
     for question in questions {
         while entered < by_end.len() && by_start[by_end[entered]].first_end < question.before {
             let mut at = by_end[entered] + 1;
@@ -117,7 +117,7 @@ fn count(by_start: &[Span], mut questions: Vec<Question>) -> Vec<(Question, u64)
             older += tree[at];
             at &= at - 1;
         }
-        answers.push((question, entered as u64 - older));
+        results.push((question, entered as u64 - older));
     }
-    answers
+    results
 }

@@ -1,28 +1,28 @@
 //! Staleness by reported versions.
 
 use super::{KeyReads, Staleness};
-use crate::ledger::observed;
 use crate::sort::SortByInts;
+use crate::write_index::observed;
 
 /// A version that certainly existed by a given time.
-struct Sighting {
+struct Observation {
     version: u64,
     end: u64,
 }
 
 /// Measures the reads of a key whose ops report versions.
 pub(super) fn measure(key: &KeyReads<'_>, found: &mut Staleness) {
-    let sightings = sightings(key);
-    let versions = distinct_versions(&sightings);
-    let first_ends = first_ends(&sightings, &versions);
-    let greatest = greatest_by_end(sightings);
+    let observations = observations(key);
+    let versions = distinct_versions(&observations);
+    let first_ends = first_ends(&observations, &versions);
+    let greatest = greatest_by_end(observations);
     for position in key.reads() {
-        let read = key.ledger.op(position);
+        let read = key.write_index.op(position);
         if key.anomaly(position).is_some() {
             found.reads.push(key.finding(position, 0, 0));
             continue;
         }
-        let Some(version) = key.ledger.version(read) else {
+        let Some(version) = key.write_index.version(read) else {
             found.unjudged += 1;
             continue;
         };
@@ -37,15 +37,15 @@ pub(super) fn measure(key: &KeyReads<'_>, found: &mut Staleness) {
     }
 }
 
-fn sightings(key: &KeyReads<'_>) -> Vec<Sighting> {
-    let ops = key.positions.iter().map(|p| (*p, key.ledger.op(*p)));
+fn observations(key: &KeyReads<'_>) -> Vec<Observation> {
+    let ops = key.positions.iter().map(|p| (*p, key.write_index.op(*p)));
     ops.filter_map(|(position, op)| {
         // An op that observed an impossible value is not evidence.
         if observed(op).is_some() && key.anomaly(position).is_some() {
             return None;
         }
-        let version = key.ledger.version(op)?;
-        (version > 0 && op.end_ns() != u64::MAX).then_some(Sighting {
+        let version = key.write_index.version(op)?;
+        (version > 0 && op.end_ns() != u64::MAX).then_some(Observation {
             version,
             end: op.end_ns(),
         })
@@ -54,19 +54,19 @@ fn sightings(key: &KeyReads<'_>) -> Vec<Sighting> {
 }
 
 /// The distinct versions, in ascending order.
-fn distinct_versions(sightings: &[Sighting]) -> Vec<u64> {
-    let mut versions: Vec<u64> = sightings.iter().map(|s| s.version).collect();
+fn distinct_versions(observations: &[Observation]) -> Vec<u64> {
+    let mut versions: Vec<u64> = observations.iter().map(|s| s.version).collect();
     versions.sort_unstable();
     versions.dedup();
     versions
 }
 
 /// For each of `versions`, the earliest time by which it or a greater version certainly existed.
-fn first_ends(sightings: &[Sighting], versions: &[u64]) -> Vec<u64> {
+fn first_ends(observations: &[Observation], versions: &[u64]) -> Vec<u64> {
     let mut ends = vec![u64::MAX; versions.len()];
-    for sighting in sightings {
-        let at = versions.partition_point(|v| *v < sighting.version);
-        ends[at] = ends[at].min(sighting.end);
+    for observation in observations {
+        let at = versions.partition_point(|v| *v < observation.version);
+        ends[at] = ends[at].min(observation.end);
     }
     for at in (1..ends.len()).rev() {
         ends[at - 1] = ends[at - 1].min(ends[at]);
@@ -75,12 +75,12 @@ fn first_ends(sightings: &[Sighting], versions: &[u64]) -> Vec<u64> {
 }
 
 /// The sightings sorted by end, each with the greatest version up to that time.
-fn greatest_by_end(mut sightings: Vec<Sighting>) -> Vec<Sighting> {
-    sightings.sort_by_ints(|s| (s.end, s.version));
+fn greatest_by_end(mut observations: Vec<Observation>) -> Vec<Observation> {
+    observations.sort_by_ints(|s| (s.end, s.version));
     let mut greatest = 0;
-    for sighting in &mut sightings {
-        greatest = sighting.version.max(greatest);
-        sighting.version = greatest;
+    for observation in &mut observations {
+        greatest = observation.version.max(greatest);
+        observation.version = greatest;
     }
-    sightings
+    observations
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::generate::{Choices, Shape, linearizable, spoil, wild};
+use super::generate::{Choices, Shape, arbitrary, corrupt, linearizable};
 use super::{brute_force, cases, show};
 use crate::budget::Budget;
 use crate::counterexample::{AnomalyClass, Counterexample};
@@ -21,10 +21,10 @@ fn history(seed: u64) -> History {
         0 => linearizable(&mut choices, shape),
         1 | 2 => {
             let mut history = linearizable(&mut choices, shape);
-            spoil(&mut choices, &mut history);
+            corrupt(&mut choices, &mut history);
             history
         }
-        _ => wild(&mut choices, shape),
+        _ => arbitrary(&mut choices, shape),
     }
 }
 
@@ -37,7 +37,7 @@ fn key_of(history: &History) -> Option<KeyOps> {
 }
 
 #[derive(Debug, Default)]
-struct Tally {
+struct Counts {
     valid: u64,
     invalid: u64,
     zones_valid: u64,
@@ -46,7 +46,7 @@ struct Tally {
 
 #[test]
 fn all_algorithms_agree_on_random_small_histories() {
-    let mut tally = Tally::default();
+    let mut counts = Counts::default();
     let total = cases(100_000);
     for seed in 0..total {
         let history = history(seed);
@@ -70,38 +70,38 @@ fn all_algorithms_agree_on_random_small_histories() {
         let decided = matches!(decide(&key, &budget()).1, Decision::Linearizable);
         assert_eq!(decided, expected, "together, seed {seed}: {}", show(&history));
         match zones::check(&key) {
-            zones::Answer::NotApplicable => {}
-            zones::Answer::Linearizable => {
+            zones::ZoneResult::NotApplicable => {}
+            zones::ZoneResult::Linearizable => {
                 assert!(expected, "zones, seed {seed}: {}", show(&history));
-                tally.zones_valid += 1;
+                counts.zones_valid += 1;
             }
-            zones::Answer::Violations(witnesses) => {
+            zones::ZoneResult::Violations(witnesses) => {
                 assert!(!expected, "zones, seed {seed}: {}", show(&history));
                 assert!(!witnesses.is_empty());
-                tally.zones_invalid += 1;
+                counts.zones_invalid += 1;
             }
         }
         *(if expected {
-            &mut tally.valid
+            &mut counts.valid
         } else {
-            &mut tally.invalid
+            &mut counts.invalid
         }) += 1;
     }
     eprintln!(
         "{} histories, {} of them valid and {} invalid; zones decided {}",
-        tally.valid + tally.invalid,
-        tally.valid,
-        tally.invalid,
-        tally.zones_valid + tally.zones_invalid
+        counts.valid + counts.invalid,
+        counts.valid,
+        counts.invalid,
+        counts.zones_valid + counts.zones_invalid
     );
     let fair = |part: u64| part * 5 > total;
     assert!(
-        fair(tally.valid) && fair(tally.invalid),
-        "too few of a verdict: {tally:?}"
+        fair(counts.valid) && fair(counts.invalid),
+        "too few of a verdict: {counts:?}"
     );
     assert!(
-        tally.zones_valid * 20 > total && tally.zones_invalid * 20 > total,
-        "zones hardly used: {tally:?}"
+        counts.zones_valid * 20 > total && counts.zones_invalid * 20 > total,
+        "zones hardly used: {counts:?}"
     );
 }
 
@@ -203,7 +203,7 @@ fn longer_histories_of_many_clients_agree_between_frontier_and_zones() {
         };
         let mut history = linearizable(&mut choices, shape);
         if seed % 3 > 0 {
-            spoil(&mut choices, &mut history);
+            corrupt(&mut choices, &mut history);
         }
         let Some(key) = key_of(&history) else { continue };
         let by_zones = match decide(&key, &budget()) {
@@ -236,7 +236,7 @@ fn histories_with_more_live_ops_than_a_word_has_bits_are_decided() {
         };
         let mut history = linearizable(&mut choices, shape);
         for _ in 0..(seed % 2) * 5 {
-            spoil(&mut choices, &mut history);
+            corrupt(&mut choices, &mut history);
         }
         let Some(key) = key_of(&history) else { continue };
         let frontier = matches!(by_frontier(&key, &budget()), Decision::Linearizable);

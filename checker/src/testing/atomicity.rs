@@ -1,6 +1,6 @@
 //! Δ and k against their definitions: by brute force over every Δ that can matter, and every k.
 
-use super::generate::{Choices, Shape, linearizable, spoil};
+use super::generate::{Choices, Shape, corrupt, linearizable};
 use super::replicated::{Faults, history};
 use super::{brute_force, cases, coverage, show};
 use crate::atomicity::{Atomicity, DeltaAtomicity, KAtomicity, atomicity};
@@ -26,7 +26,7 @@ fn sample(seed: u64) -> History {
         }
     }
     if choices.percent(15) {
-        spoil(&mut choices, &mut history);
+        corrupt(&mut choices, &mut history);
     }
     history.ops.sort_by_key(|op| op.invoked_ns);
     history
@@ -102,7 +102,7 @@ fn delta_and_k_agree_with_brute_force() {
 
 /// Where nodes lag behind one log, versions give an order for which k is what staleness says.
 #[test]
-fn bounds_of_k_enclose_what_the_log_says() {
+fn bounds_of_k_enclose_the_value_from_the_log() {
     let (mut exact, mut all) = (0, 0);
     for seed in 0..cases(200) {
         let mut choices = Choices::new(seed + (1 << 45));
@@ -111,7 +111,7 @@ fn bounds_of_k_enclose_what_the_log_says() {
             backward: 0,
             info: 10 * (seed % 2),
             mute: 0,
-            lies: 0,
+            fabricated: 0,
             misordered: 0,
         };
         let history = history(&mut choices, faults, 60, 4);
@@ -141,7 +141,7 @@ fn bounds_of_k_enclose_what_the_log_says() {
 }
 
 #[test]
-fn a_value_written_twice_leaves_the_figures_open() {
+fn a_repeated_value_leaves_delta_and_k_undetermined() {
     let mut choices = Choices::new(1);
     let shape = Shape {
         ops: 8,

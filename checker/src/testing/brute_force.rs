@@ -38,7 +38,7 @@ fn extend(ops: &[&Op], placed: &mut [bool], held: Option<Value>) -> bool {
         if placed[i] || (0..ops.len()).any(preceded) {
             continue;
         }
-        if let Some(after) = answer(ops[i], held) {
+        if let Some(after) = apply_op(ops[i], held) {
             placed[i] = true;
             let found = extend(ops, placed, after);
             placed[i] = false;
@@ -52,7 +52,7 @@ fn extend(ops: &[&Op], placed: &mut [bool], held: Option<Value>) -> bool {
 
 /// What a register that holds `held` holds after `op`, if it would answer so.
 #[expect(clippy::option_option, reason = "the inner one is nil")]
-fn answer(op: &Op, held: Option<Value>) -> Option<Option<Value>> {
+fn apply_op(op: &Op, held: Option<Value>) -> Option<Option<Value>> {
     match (op.action, op.outcome) {
         (Action::Read, _) => (op.observed == Some(held)).then_some(held),
         (Action::Write { value }, _) => Some(Some(value)),
@@ -87,7 +87,7 @@ fn extend_k(ops: &[&Op], placed: &mut [bool], values: &mut Vec<Option<Value>>, k
         let fits = if ops[i].action == Action::Read {
             values.iter().rev().take(k).any(|v| ops[i].observed == Some(*v))
         } else {
-            match answer(ops[i], held) {
+            match apply_op(ops[i], held) {
                 Some(after) if may_act(ops[i]) || ops[i].outcome == Outcome::Ok => {
                     if after != held {
                         values.push(after);

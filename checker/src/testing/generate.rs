@@ -176,7 +176,7 @@ impl World<'_> {
 }
 
 /// Changes one thing about one op.
-pub(crate) fn spoil(choices: &mut Choices, history: &mut History) {
+pub(crate) fn corrupt(choices: &mut Choices, history: &mut History) {
     let values: Vec<Option<Value>> = std::iter::once(None)
         .chain(history.ops.iter().filter_map(|op| match op.action {
             Action::Write { value } | Action::Cas { to: value, .. } => Some(Some(value)),
@@ -209,10 +209,10 @@ pub(crate) fn spoil(choices: &mut Choices, history: &mut History) {
 }
 
 /// A history without rhyme or reason.
-pub(crate) fn wild(choices: &mut Choices, shape: Shape) -> History {
+pub(crate) fn arbitrary(choices: &mut Choices, shape: Shape) -> History {
     let mut history = linearizable(choices, shape);
     for _ in 0..2 * history.ops.len() {
-        spoil(choices, &mut history);
+        corrupt(choices, &mut history);
     }
     history
 }

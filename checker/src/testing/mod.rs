@@ -42,11 +42,11 @@ pub(crate) fn coverage<T: From<u8> + std::ops::Div<Output = T>>(full: T) -> T {
 }
 
 /// What was known of `calls` at this moment: those without an answer may have taken effect.
-pub(crate) fn beginning(calls: &crate::call::Calls, moment_ns: u64) -> crate::call::Calls {
+pub(crate) fn beginning(calls: &crate::call::Calls, time_ns: u64) -> crate::call::Calls {
     let mut beginning = calls.clone();
-    beginning.calls.retain(|call| call.invoked_ns <= moment_ns);
+    beginning.calls.retain(|call| call.invoked_ns <= time_ns);
     for call in &mut beginning.calls {
-        if call.completed_ns.is_some_and(|end| end > moment_ns) {
+        if call.completed_ns.is_some_and(|end| end > time_ns) {
             (call.outcome, call.answer) = (crate::history::Outcome::Info, None);
             (call.completed_ns, call.events.1, call.error) = (None, None, None);
         }

@@ -1,7 +1,7 @@
 //! Every built-in model against plain objects: random small histories, and all orders of all subsets of their calls.
 
 use super::generate::Choices;
-use super::objects::{Object, all, apply, at_first, repertoire};
+use super::objects::{Object, all, apply, at_first, possible_calls};
 use super::{beginning, cases, coverage};
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
@@ -11,9 +11,9 @@ use crate::orders::OrdersEnd;
 
 /// A history that is linearizable by the way it is made, or one that was then spoiled.
 /// With `unique` nothing is inserted twice. Some registers and counters begin with a value.
-pub(super) fn sample(choices: &mut Choices, model: BuiltIn, spoiled: bool, unique: bool) -> Calls {
+pub(super) fn sample(choices: &mut Choices, model: BuiltIn, corrupted: bool, unique: bool) -> Calls {
     let threads = 1 + choices.below(3) as usize;
-    let (wanted, repertoire) = (2 + choices.below(6) as usize, repertoire(model));
+    let (requested, possible_calls) = (2 + choices.below(6) as usize, possible_calls(model));
     let initial = Datum::Int(choices.below(3) as i64);
     let initial = Some(initial).filter(|value| model.admits_initial(value).is_ok() && choices.percent(40));
     let (mut object, mut now) = (at_first(model, initial.as_ref()), 0);
@@ -24,12 +24,13 @@ pub(super) fn sample(choices: &mut Choices, model: BuiltIn, spoiled: bool, uniqu
         now += choices.below(2);
         let thread = choices.below(threads as u64) as usize;
         match open[thread] {
-            None if calls.len() < wanted => {
-                let (f, mut argument) = repertoire[choices.below(repertoire.len() as u64) as usize].clone();
+            None if calls.len() < requested => {
+                let (f, mut argument) =
+                    possible_calls[choices.below(possible_calls.len() as u64) as usize].clone();
                 if unique && matches!(f, "enqueue" | "add") {
                     argument = Datum::Int(calls.len() as i64);
                 } else if unique && model == BuiltIn::Kv && f != "get" {
-                    argument = Datum::string(&format!("v{}", (calls.len() * 7) % [5, 30][wanted % 2]));
+                    argument = Datum::string(&format!("v{}", (calls.len() * 7) % [5, 30][requested % 2]));
                 } else if unique && model == BuiltIn::ListAppend {
                     argument = with_unique_elements(&argument, calls.len() as i64);
                 } else if unique && matches!(f, "contains" | "remove") {
@@ -53,15 +54,15 @@ pub(super) fn sample(choices: &mut Choices, model: BuiltIn, spoiled: bool, uniqu
                 let may = apply(model, &object, &calls[at].f, &calls[at].argument);
                 if !may.is_empty() {
                     let chosen = choices.below(may.len().min(3) as u64) as usize;
-                    let (answer, after) = may[chosen].clone();
-                    (calls[at].answer, object) = (Some(answer), after);
+                    let (result, after) = may[chosen].clone();
+                    (calls[at].answer, object) = (Some(result), after);
                     done[at] = true;
                 }
             }
         }
     }
-    if spoiled && calls.len() > 1 {
-        spoil(choices, &mut calls);
+    if corrupted && calls.len() > 1 {
+        corrupt(choices, &mut calls);
     }
     Calls {
         calls,
@@ -102,7 +103,7 @@ fn call(number: usize, f: &str, argument: Datum, now: u64) -> Call {
 }
 
 /// Two calls swap their answers or their intervals, or one is left out or returns sooner.
-fn spoil(choices: &mut Choices, calls: &mut Vec<Call>) {
+fn corrupt(choices: &mut Choices, calls: &mut Vec<Call>) {
     for _ in 0..1 + choices.below(10) {
         let (a, b) = (
             choices.below(calls.len() as u64) as usize,
@@ -120,8 +121,8 @@ fn spoil(choices: &mut Choices, calls: &mut Vec<Call>) {
                     && calls[a].f == calls[b].f
                     && (&*calls[a].f != "txn" || calls[a].argument == calls[b].argument) =>
             {
-                let answer = calls[a].answer.take();
-                calls[a].answer = std::mem::replace(&mut calls[b].answer, answer);
+                let result = calls[a].answer.take();
+                calls[a].answer = std::mem::replace(&mut calls[b].answer, result);
             }
             4 if calls.len() > 2 => {
                 calls.remove(a);
@@ -147,8 +148,8 @@ fn is_linearizable(model: BuiltIn, calls: &[&Call], placed: &mut [bool], object:
         if placed[at] || (0..calls.len()).any(comes_first) {
             continue;
         }
-        for (answer, after) in apply(model, object, &calls[at].f, &calls[at].argument) {
-            if is_known(at) && !same_answer(&calls[at].f, &answer, calls[at].answer.as_ref()) {
+        for (result, after) in apply(model, object, &calls[at].f, &calls[at].argument) {
+            if is_known(at) && !same_result(&calls[at].f, &result, calls[at].answer.as_ref()) {
                 continue;
             }
             placed[at] = true;
@@ -162,7 +163,7 @@ fn is_linearizable(model: BuiltIn, calls: &[&Call], placed: &mut [bool], object:
     false
 }
 
-fn same_answer(f: &str, answer: &Datum, recorded: Option<&Datum>) -> bool {
+fn same_result(f: &str, result: &Datum, recorded: Option<&Datum>) -> bool {
     let sorted = |value: &Datum| {
         let mut items: Vec<Datum> = value
             .elements()
@@ -176,9 +177,9 @@ fn same_answer(f: &str, answer: &Datum, recorded: Option<&Datum>) -> bool {
     match recorded {
         // Only calls without effect have no answer.
         None => true,
-        Some(recorded) if f == "read" && recorded.elements().is_some() => sorted(answer) == sorted(recorded),
+        Some(recorded) if f == "read" && recorded.elements().is_some() => sorted(result) == sorted(recorded),
         Some(recorded) => {
-            answer == recorded || !matches!(f, "read" | "get" | "contains" | "dequeue" | "acquire" | "txn")
+            result == recorded || !matches!(f, "read" | "get" | "contains" | "dequeue" | "acquire" | "txn")
         }
     }
 }
@@ -239,12 +240,12 @@ fn all_models_agree_with_plain_objects() {
         let (mut valid, mut invalid) = (0, 0);
         for seed in 0..cases(2_000) {
             let mut choices = Choices::new(seed + (number << 40) + (1 << 50));
-            let spoiled = choices.percent(90);
+            let corrupted = choices.percent(90);
             let unique = choices.percent(50);
-            let history = sample(&mut choices, *model, spoiled, unique);
+            let history = sample(&mut choices, *model, corrupted, unique);
             let all: Vec<&Call> = history.calls.iter().collect();
             let expected = brute(*model, &all, history.initial.as_ref());
-            assert!(spoiled || expected, "{model}, seed {seed}: {history:#?}");
+            assert!(corrupted || expected, "{model}, seed {seed}: {history:#?}");
             let report = check_calls(&history, *model, &Options::default())
                 .unwrap_or_else(|bad| panic!("{model}, seed {seed}: {bad}"));
             // The frontier alone, where neither a shortcut nor a first look decides.
@@ -301,25 +302,25 @@ fn all_models_agree_with_plain_objects() {
 
 /// So a run can be judged while it goes on.
 #[test]
-fn what_explains_calls_explains_each_beginning_of_them() {
+fn prefixes_of_linearizable_histories_are_linearizable() {
     for (number, model) in all() {
         let mut early = 0;
         for seed in 0..cases(2_000) {
             let mut choices = Choices::new(seed + (number << 40) + (1 << 53));
             let history = sample(&mut choices, *model, seed % 2 == 0, true);
-            let is_broken = |calls: &Calls| {
+            let is_violated = |calls: &Calls| {
                 let decided = decide_calls(calls, *model, &Options::default());
                 decided.unwrap() == Ok(false)
             };
-            let is_broken_in_the_end = is_broken(&history);
+            let is_finally_violated = is_violated(&history);
             for call in &history.calls {
                 let beginning = beginning(&history, call.invoked_ns);
-                let is_broken = is_broken(&beginning);
+                let is_violated = is_violated(&beginning);
                 assert!(
-                    !is_broken || is_broken_in_the_end,
+                    !is_violated || is_finally_violated,
                     "{model}, seed {seed}: {beginning:#?}of {history:#?}"
                 );
-                early += u64::from(is_broken);
+                early += u64::from(is_violated);
             }
         }
         assert!(early > coverage(20), "{model}: {early}");
@@ -328,16 +329,16 @@ fn what_explains_calls_explains_each_beginning_of_them() {
 
 /// What is told of a violation would be true of no history that has none, whichever op were to blame.
 #[test]
-fn no_reason_is_told_of_what_is_linearizable() {
+fn linearizable_histories_get_no_explanation() {
     for (number, model) in all() {
-        let mut told = 0;
+        let mut reported = 0;
         for seed in 0..cases(600) {
             let mut choices = Choices::new(seed + (number << 40) + (1 << 51));
-            let (spoiled, unique) = (choices.percent(50), choices.percent(50));
-            let history = sample(&mut choices, *model, spoiled, unique);
+            let (corrupted, unique) = (choices.percent(50), choices.percent(50));
+            let history = sample(&mut choices, *model, corrupted, unique);
             let reasons = model.reasons(&history).unwrap();
-            told += u64::from(!reasons.is_empty());
-            if spoiled && !reasons.is_empty() {
+            reported += u64::from(!reasons.is_empty());
+            if corrupted && !reasons.is_empty() {
                 let verdict = check_calls(&history, *model, &Options::default())
                     .unwrap()
                     .verdict;
@@ -345,11 +346,11 @@ fn no_reason_is_told_of_what_is_linearizable() {
                 assert!(is_wrong, "{model}, seed {seed}: {reasons:#?}{history:#?}");
             }
             assert!(
-                spoiled || reasons.is_empty(),
+                corrupted || reasons.is_empty(),
                 "{model}, seed {seed}: {reasons:#?}{history:#?}"
             );
         }
-        assert!(told > cases(600) / 50, "{model}: {told}");
+        assert!(reported > cases(600) / 50, "{model}: {reported}");
     }
 }
 

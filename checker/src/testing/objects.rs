@@ -24,7 +24,7 @@ pub(crate) fn at_first(model: BuiltIn, initial: Option<&Datum>) -> Object {
 }
 
 /// Calls that may be made of a model, each with a few possible answers if it returns.
-pub(crate) fn repertoire(model: BuiltIn) -> Vec<(&'static str, Datum)> {
+pub(crate) fn possible_calls(model: BuiltIn) -> Vec<(&'static str, Datum)> {
     let ints = || (1..4).map(Datum::Int);
     let with = |f: &'static str| ints().map(move |value| (f, value));
     let alone = |f: &'static str| (f, Datum::Nil);
@@ -126,11 +126,11 @@ pub(crate) fn repertoire(model: BuiltIn) -> Vec<(&'static str, Datum)> {
 /// What the object may answer to a call, each with what it then is. Nothing where the call must wait.
 pub(crate) fn apply(model: BuiltIn, object: &Object, f: &str, argument: &Datum) -> Vec<(Datum, Object)> {
     let held = object.get(&Datum::Nil).cloned().unwrap_or(Datum::Nil);
-    let same = |answer: Datum| vec![(answer, object.clone())];
-    let becomes = |answer: Datum, value: Datum| {
+    let same = |result: Datum| vec![(result, object.clone())];
+    let becomes = |result: Datum, value: Datum| {
         let mut after = object.clone();
         after.insert(Datum::Nil, value);
-        (answer, after)
+        (result, after)
     };
     let items = match &held {
         Datum::Vector(items) => items.clone(),
@@ -222,7 +222,7 @@ pub(crate) fn apply(model: BuiltIn, object: &Object, f: &str, argument: &Datum) 
 
 fn transaction(object: &Object, argument: &Datum) -> (Datum, Object) {
     let mut after = object.clone();
-    let mut answers = Vec::new();
+    let mut results = Vec::new();
     for step in argument.elements().unwrap_or_default() {
         let [f, key, value] = step.elements().unwrap_or_default()[..] else {
             continue;
@@ -244,7 +244,7 @@ fn transaction(object: &Object, argument: &Datum) -> (Datum, Object) {
                 value.clone()
             }
         };
-        answers.push(Datum::Vector(vec![f.clone(), key.clone(), value]));
+        results.push(Datum::Vector(vec![f.clone(), key.clone(), value]));
     }
-    (Datum::Vector(answers), after)
+    (Datum::Vector(results), after)
 }

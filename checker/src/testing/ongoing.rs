@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::generate::{Choices, Shape, linearizable, spoil};
+use super::generate::{Choices, Shape, corrupt, linearizable};
 use super::replicated::{Faults, history};
 use super::{cases, coverage, show};
 use crate::consistency::{Consistency, Models};
@@ -11,10 +11,10 @@ use crate::history::{
     Answer, Event, EventKind, Header, History, HistoryBuilder, Outcome, ProcessId, VersionScope,
 };
 use crate::linearizable::Options;
-use crate::ongoing::{Ongoing, Room};
+use crate::ongoing::{Capacity, Ongoing};
 
 /// So little room that short histories do not fit.
-const NARROW: Room = Room {
+const NARROW: Capacity = Capacity {
     context: 1,
     ops: 3,
     writes: 2,
@@ -36,7 +36,7 @@ fn events(history: &History) -> Vec<Event> {
         let (read_mode, node) = (op.read_mode, op.node);
         let invoked = event(op.invoked_ns, EventKind::Invoke { read_mode, node });
         events.push((op.invoked_ns, at, false, invoked));
-        let answer = Answer {
+        let response = Answer {
             observed: op.observed,
             version: op.version,
             served_by: op.served_by,
@@ -44,9 +44,9 @@ fn events(history: &History) -> Vec<Event> {
             error: op.error,
         };
         let kind = match op.outcome {
-            Outcome::Ok => EventKind::Ok(answer),
-            Outcome::Fail => EventKind::Fail(answer),
-            Outcome::Info => EventKind::Info(answer),
+            Outcome::Ok => EventKind::Ok(response),
+            Outcome::Fail => EventKind::Fail(response),
+            Outcome::Info => EventKind::Info(response),
         };
         if let Some(end_ns) = op.completed_ns {
             events.push((end_ns, at, true, event(end_ns, kind)));
@@ -58,7 +58,7 @@ fn events(history: &History) -> Vec<Event> {
 }
 
 /// The history that these events tell.
-fn told(events: &[Event]) -> History {
+fn history_of(events: &[Event]) -> History {
     let mut builder = HistoryBuilder::new(&Header::default());
     for event in events {
         builder.push(event).unwrap();
@@ -78,7 +78,7 @@ fn random(seed: u64) -> (History, Vec<Event>) {
             };
             let mut history = linearizable(&mut choices, shape);
             if choices.percent(60) {
-                spoil(&mut choices, &mut history);
+                corrupt(&mut choices, &mut history);
             }
             history
         }
@@ -95,42 +95,42 @@ fn random(seed: u64) -> (History, Vec<Event>) {
         }
     }
     let events = events(&history);
-    (told(&events), events)
+    (history_of(&events), events)
 }
 
 /// The models that a history breaks, each with versions counted in these ways.
-fn broken(history: &History) -> Vec<(Consistency, VersionScope)> {
-    let mut broken = Vec::new();
+fn violated_models(history: &History) -> Vec<(Consistency, VersionScope)> {
+    let mut violated = Vec::new();
     for scope in [VersionScope::AllKeys, VersionScope::PerKey] {
         let models = Models::new(history, scope, &Options::default());
         let all = Consistency::ALL.into_iter();
-        broken.extend(
+        violated.extend(
             all.filter(|model| models.holds(*model) == Some(false))
                 .map(|model| (model, scope)),
         );
     }
-    broken
+    violated
 }
 
 #[test]
-fn what_breaks_a_model_at_first_breaks_it_in_the_end() {
+fn a_violation_in_a_prefix_persists() {
     let (mut violated, mut early) = (0, 0);
     for seed in 0..cases(6_000) {
-        let (whole, events) = random(seed);
-        let in_the_end = broken(&whole);
+        let (original, events) = random(seed);
+        let in_the_end = violated_models(&original);
         violated += u64::from(!in_the_end.is_empty());
         let mut choices = Choices::new(seed);
         for _ in 0..4 {
-            let beginning = told(&events[..choices.below(events.len() as u64 + 1) as usize]);
-            let found = broken(&beginning);
+            let beginning = history_of(&events[..choices.below(events.len() as u64 + 1) as usize]);
+            let found = violated_models(&beginning);
             early += u64::from(!found.is_empty());
-            let unfounded = found.iter().find(|model| !in_the_end.contains(model));
+            let spurious = found.iter().find(|model| !in_the_end.contains(model));
             assert_eq!(
-                unfounded,
+                spurious,
                 None,
                 "seed {seed}: {}\nthe whole: {}",
                 show(&beginning),
-                show(&whole)
+                show(&original)
             );
         }
     }
@@ -141,14 +141,14 @@ fn what_breaks_a_model_at_first_breaks_it_in_the_end() {
 }
 
 #[test]
-fn what_breaks_a_model_in_a_part_breaks_it_in_the_whole() {
+fn a_violation_in_a_window_is_one_in_the_full_history() {
     let mut found_of: BTreeMap<Consistency, [u64; 2]> = BTreeMap::new();
     for seed in 0..cases(900) {
-        let (whole, events) = random(seed);
-        let in_the_end = broken(&whole);
+        let (original, events) = random(seed);
+        let in_the_end = violated_models(&original);
         let mut choices = Choices::new(seed);
         let mut ongoing = match choices.percent(70) {
-            true => Ongoing::in_room(NARROW),
+            true => Ongoing::with_capacity(NARROW),
             false => Ongoing::default(),
         };
         let mut early = Vec::new();
@@ -158,12 +158,12 @@ fn what_breaks_a_model_in_a_part_breaks_it_in_the_whole() {
                 continue;
             }
             let part = ongoing.part();
-            for model in broken(&part) {
+            for model in violated_models(&part) {
                 assert!(
                     in_the_end.contains(&model),
                     "seed {seed}, {model:?}: {}\nthe whole: {}",
                     show(&part),
-                    show(&whole)
+                    show(&original)
                 );
                 early.push(model);
             }

@@ -79,8 +79,8 @@ fn register(choices: &mut Choices, ops: u64) -> History {
 }
 
 #[test]
-fn a_register_that_is_made_regular_is_found_so_and_one_that_forgets_is_not() {
-    let (mut beyond_linearizable, mut broken) = (0, 0);
+fn a_regular_register_passes_and_a_lossy_one_fails() {
+    let (mut beyond_linearizable, mut violated) = (0, 0);
     for seed in 0..cases(4_000) {
         let mut choices = Choices::new(seed + (1 << 49));
         let ops = 3 + choices.below(20);
@@ -102,12 +102,12 @@ fn a_register_that_is_made_regular_is_found_so_and_one_that_forgets_is_not() {
         assert_eq!(verdict.is_valid(), expected, "seed {seed}: {}", show(&history));
         if let Some(found) = verdict.counterexample() {
             assert!(found.ops.len() <= 3, "seed {seed}: {found:#?}");
-            broken += 1;
+            violated += 1;
         }
     }
     assert!(
-        beyond_linearizable > coverage(200) && broken > coverage(1_000),
-        "{beyond_linearizable} {broken}"
+        beyond_linearizable > coverage(200) && violated > coverage(1_000),
+        "{beyond_linearizable} {violated}"
     );
 }
 
@@ -169,7 +169,7 @@ fn without_versions_a_history_is_regular_if_some_order_of_its_writes_is() {
 
 /// Without versions nobody knows which of two writes that met is the newer one.
 #[test]
-fn without_versions_only_time_tells_that_a_read_is_old() {
+fn without_versions_only_real_time_shows_a_stale_read() {
     let op = |process, written: Option<i64>, seen: Option<i64>, times: (u64, u64)| Op {
         process: ProcessId(process),
         key: Key(0),

@@ -17,7 +17,7 @@ pub(crate) struct Faults {
     /// Ops that do not report their version.
     pub(crate) mute: u64,
     /// Answers that are made up.
-    pub(crate) lies: u64,
+    pub(crate) fabricated: u64,
     /// Writes whose version does not tell when they entered the log.
     pub(crate) misordered: u64,
 }
@@ -30,7 +30,7 @@ impl Faults {
             backward: one_of(&[0, 0, 10]),
             info: one_of(&[0, 15]),
             mute: one_of(&[0, 0, 10, 100]),
-            lies: one_of(&[0, 0, 5]),
+            fabricated: one_of(&[0, 0, 5]),
             misordered: one_of(&[0, 0, 0, 15]),
         }
     }
@@ -220,7 +220,7 @@ impl Cluster<'_> {
         if self.choices.percent(self.faults.mute) {
             op.version = None;
         }
-        if self.choices.percent(self.faults.lies) {
+        if self.choices.percent(self.faults.fabricated) {
             match self.choices.below(3) {
                 0 => op.version = Some(Version(version_at(self.choices.below(8) as usize))),
                 1 if op.observed.is_some() => {

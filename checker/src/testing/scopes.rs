@@ -41,10 +41,10 @@ fn merge(
     order: &mut BTreeMap<(Key, u64), u64>,
     found: &mut Vec<BTreeMap<(Key, u64), u64>>,
 ) {
-    let mut is_whole = true;
+    let mut is_complete = true;
     for (at, (key, versions)) in queues.iter().enumerate() {
         if let Some(version) = versions.get(taken[at]) {
-            is_whole = false;
+            is_complete = false;
             order.insert((*key, *version), order.len() as u64 + 1);
             taken[at] += 1;
             merge(queues, taken, order, found);
@@ -52,7 +52,7 @@ fn merge(
             order.remove(&(*key, *version));
         }
     }
-    if is_whole {
+    if is_complete {
         found.push(order.clone());
     }
 }
@@ -98,8 +98,8 @@ fn scattered(choices: &mut Choices) -> History {
 }
 
 #[test]
-fn versions_of_each_key_break_a_model_iff_no_order_of_all_writes_keeps_it() {
-    let mut tally: BTreeMap<(Consistency, &str), u64> = BTreeMap::new();
+fn per_key_versions_violate_a_model_iff_no_write_order_satisfies_it() {
+    let mut counts: BTreeMap<(Consistency, &str), u64> = BTreeMap::new();
     let mut over_keys = 0;
     for seed in 0..cases(6_000) {
         let mut choices = Choices::new(seed + (1 << 47));
@@ -133,8 +133,8 @@ fn versions_of_each_key_break_a_model_iff_no_order_of_all_writes_keeps_it() {
                 }
                 _ => numbered.iter().any(|ops| Literal { ops }.holds(model)),
             };
-            let tells_all = Literal { ops: &history.ops }.tells_all(model);
-            let expected = match (holds, tells_all) {
+            let is_fully_reported = Literal { ops: &history.ops }.is_fully_reported(model);
+            let expected = match (holds, is_fully_reported) {
                 _ if is_linearizable => "valid",
                 (false, _) => "invalid",
                 (true, false) => "unknown",
@@ -155,29 +155,29 @@ fn versions_of_each_key_break_a_model_iff_no_order_of_all_writes_keeps_it() {
                 "{model}, seed {seed}: {verdict:?}{}",
                 show(&history)
             );
-            *tally.entry((model, name)).or_default() += 1;
+            *counts.entry((model, name)).or_default() += 1;
         }
     }
     assert!(
         over_keys > coverage(100),
-        "{over_keys} only shown by several keys: {tally:?}"
+        "{over_keys} only shown by several keys: {counts:?}"
     );
 }
 
 /// Two processes that each write a key and then miss what the other wrote, twice, and between that many writes of another key
 /// that have no part in it.
 #[test]
-fn a_violation_is_found_however_much_stands_between_it_and_another() {
+fn a_violation_is_found_at_any_distance_from_another() {
     let mut file = r#"{"splitbrain":"history","version":1,"model":"register"}"#.to_owned();
     let mut time = 0;
     let mut act = |process: u32, key: u32, written: Option<u64>| {
-        let (f, value, asked) = match written {
+        let (f, value, requested) = match written {
             Some(value) => ("write", value.to_string(), format!(r#","value":{value}"#)),
             None => ("read", "null".to_owned(), String::new()),
         };
         let version = written.unwrap_or(0);
         let op = format!(r#""process":{process},"f":"{f}","key":{key}"#);
-        file += &format!("\n{{\"time\":{time},\"type\":\"invoke\",{op}{asked}}}");
+        file += &format!("\n{{\"time\":{time},\"type\":\"invoke\",{op}{requested}}}");
         time += 1;
         file +=
             &format!("\n{{\"time\":{time},\"type\":\"ok\",{op},\"value\":{value},\"version\":{version}}}");
@@ -200,11 +200,11 @@ fn a_violation_is_found_however_much_stands_between_it_and_another() {
 
 /// What a client that reads the newest value sees of a log, whatever versions are told with it.
 #[test]
-fn no_model_is_broken_while_the_history_is_linearizable() {
+fn no_model_is_violated_by_a_linearizable_history() {
     for seed in 0..cases(300) {
         let mut choices = Choices::new(seed + (1 << 48));
         let faults = Faults {
-            lies: 0,
+            fabricated: 0,
             ..Faults::any(&mut choices)
         };
         let (ops, threads) = (1 + choices.below(30) as usize, 1 + choices.below(5) as usize);

@@ -122,7 +122,7 @@ fn holds(ops: &[Op], model: Consistency, order: &mut Vec<usize>) -> bool {
 
 #[test]
 fn session_guarantees_agree_with_every_order_of_the_writes() {
-    let mut tally = [0; 3];
+    let mut counts = [0; 3];
     for seed in 0..cases(6000) {
         let ops = ops(&mut Choices::new(seed));
         let model = [
@@ -148,10 +148,10 @@ fn session_guarantees_agree_with_every_order_of_the_writes() {
             !cannot_refute || holds(&ops, model, &mut vec![0]),
             "{model}, seed {seed}"
         );
-        tally[if cannot_refute { 1 } else { found }] += 1;
+        counts[if cannot_refute { 1 } else { found }] += 1;
     }
     assert!(
-        tally[0] > cases(1000) && tally[1] > cases(1000) && tally[2] * 100 < cases(6000),
-        "{tally:?}"
+        counts[0] > cases(1000) && counts[1] > cases(1000) && counts[2] * 100 < cases(6000),
+        "{counts:?}"
     );
 }

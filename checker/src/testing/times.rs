@@ -11,12 +11,12 @@ use crate::orders::OrdersEnd;
 const LATE: [u64; 4] = [u64::MAX - 3, u64::MAX - 2, u64::MAX - 1, u64::MAX];
 
 fn calls() -> Calls {
-    let call = |(number, (f, argument, answer, start, end)): (usize, (&str, Datum, Datum, u64, u64))| Call {
+    let call = |(number, (f, argument, result, start, end)): (usize, (&str, Datum, Datum, u64, u64))| Call {
         process: Datum::Int(number as i64),
         f: f.into(),
         key: None,
         argument,
-        answer: Some(answer),
+        answer: Some(result),
         outcome: Outcome::Ok,
         invoked_ns: start,
         completed_ns: Some(end),

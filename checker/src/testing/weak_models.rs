@@ -108,13 +108,13 @@ impl Literal<'_> {
     }
 
     fn pair_is_legal(&self, a: &Op, b: &Op) -> bool {
-        let told = |op: &Op| match (Self::shows(op), op.version) {
+        let reported = |op: &Op| match (Self::shows(op), op.version) {
             (Some(Some(value)), Some(version)) if op.outcome != Outcome::Info => {
                 Some((op.key, value, version))
             }
             _ => None,
         };
-        let (Some((key, x, v)), Some((other, y, w))) = (told(a), told(b)) else {
+        let (Some((key, x, v)), Some((other, y, w))) = (reported(a), reported(b)) else {
             return true;
         };
         let once = self.writers(a, x).len() == 1;
@@ -285,7 +285,7 @@ impl Literal<'_> {
             }
     }
 
-    pub(super) fn tells_all(&self, model: Consistency) -> bool {
+    pub(super) fn is_fully_reported(&self, model: Consistency) -> bool {
         let of_nodes = matches!(
             model,
             Consistency::MonotonicPerNode | Consistency::MonotonicPerLeader
@@ -295,14 +295,14 @@ impl Literal<'_> {
             Consistency::MonotonicWrites => Self::writes(op).is_some(),
             _ => true,
         };
-        let told = |op: &Op| {
+        let reported = |op: &Op| {
             !matters(op)
                 || self.version(op).is_some()
                     && (!of_nodes || op.served_by.is_some())
                     && (model != Consistency::MonotonicPerLeader || op.term.is_some())
         };
-        let answered = |op: &&Op| op.outcome != Outcome::Info && Self::shows(op).is_some();
-        model == Consistency::Legal || self.ops.iter().filter(answered).all(told)
+        let is_completed = |op: &&Op| op.outcome != Outcome::Info && Self::shows(op).is_some();
+        model == Consistency::Legal || self.ops.iter().filter(is_completed).all(reported)
     }
 
     /// Versions behind, and nanoseconds behind, of a read without anomaly; `None` if it cannot be judged.
@@ -388,7 +388,7 @@ fn sample(seed: u64) -> History {
 #[test]
 fn weaker_models_agree_with_their_definitions() {
     let models = &Vec::from_iter(Consistency::all().skip(1));
-    let mut tally: BTreeMap<(Consistency, &str), u64> = BTreeMap::new();
+    let mut counts: BTreeMap<(Consistency, &str), u64> = BTreeMap::new();
     for seed in 0..cases(20_000) {
         let history = sample(seed);
         let literal = Literal { ops: &history.ops };
@@ -402,7 +402,7 @@ fn weaker_models_agree_with_their_definitions() {
                 Verdict::Invalid(_) => "invalid",
                 Verdict::Unknown(_) => "unknown",
             };
-            let expected = match (literal.holds(model), literal.tells_all(model)) {
+            let expected = match (literal.holds(model), literal.is_fully_reported(model)) {
                 _ if is_linearizable => "valid",
                 (false, _) => "invalid",
                 // `regular.rs` compares this case with a search for an order of the writes.
@@ -433,15 +433,15 @@ fn weaker_models_agree_with_their_definitions() {
             if verdict_is_valid {
                 held.push(model);
             }
-            *tally.entry((model, name)).or_default() += 1;
+            *counts.entry((model, name)).or_default() += 1;
         }
         assert_lattice(&history, &held, seed);
     }
-    let count = |model, name| tally.get(&(model, name)).copied().unwrap_or(0);
+    let count = |model, name| counts.get(&(model, name)).copied().unwrap_or(0);
     for model in models.iter().copied() {
         assert!(
             count(model, "valid") > coverage(2_000) && count(model, "invalid") > coverage(1_000),
-            "{tally:?}"
+            "{counts:?}"
         );
         let beyond_legality = count(model, "invalid") - count(Consistency::Legal, "invalid");
         let is_legality = model == Consistency::Legal;
@@ -450,7 +450,7 @@ fn weaker_models_agree_with_their_definitions() {
         assert!(
             is_legality
                 || (beyond_legality > coverage(30) && count(model, "unknown") > coverage(unknown_min)),
-            "{model}: {tally:?}"
+            "{model}: {counts:?}"
         );
     }
 }
@@ -496,7 +496,7 @@ fn staleness_agrees_with_its_definition() {
             .filter(|(op, _)| op.action == Action::Read && op.observed.is_some());
         for (read, position) in reads {
             let anomaly = literal.anomaly(read, read.observed.flatten());
-            let judged = if anomaly.is_some() {
+            let checked = if anomaly.is_some() {
                 Some((0, 0))
             } else {
                 let is_fresh = linearizable.contains(&read.key);
@@ -504,7 +504,7 @@ fn staleness_agrees_with_its_definition() {
                     .staleness(read)
                     .map(|found| if is_fresh { (0, 0) } else { found })
             };
-            expected.extend(judged.map(|(versions, ns)| (position, versions, ns, anomaly)));
+            expected.extend(checked.map(|(versions, ns)| (position, versions, ns, anomaly)));
         }
         let reads = found
             .reads

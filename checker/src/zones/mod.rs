@@ -34,7 +34,7 @@ const MAX_WITNESSES: usize = 16;
 
 /// The result of the zone algorithm for a key.
 #[derive(Clone, Debug)]
-pub(crate) enum Answer {
+pub(crate) enum ZoneResult {
     /// A value was written twice, or a failed cas requires that the register did not hold some value.
     NotApplicable,
     /// There is a linearization.
@@ -71,9 +71,9 @@ enum Violation {
 }
 
 /// Checks the ops of a key.
-pub(crate) fn check(key: &KeyOps) -> Answer {
+pub(crate) fn check(key: &KeyOps) -> ZoneResult {
     let Some(clusters) = Clusters::new(key) else {
-        return Answer::NotApplicable;
+        return ZoneResult::NotApplicable;
     };
     let mut violations = clusters.violations();
     // Blocks are only defined if the chains are consistent.
@@ -85,11 +85,11 @@ pub(crate) fn check(key: &KeyOps) -> Answer {
         None
     };
     if violations.is_empty() {
-        return Answer::Linearizable;
+        return ZoneResult::Linearizable;
     }
     violations.truncate(MAX_WITNESSES);
     let witnesses = violations
         .iter()
         .map(|v| witness::collect(key, &clusters, blocks.as_ref(), v));
-    Answer::Violations(witnesses.collect())
+    ZoneResult::Violations(witnesses.collect())
 }

@@ -12,9 +12,9 @@ use super::{calls, read};
 
 /// Ops one after the other on one process: the function, and the values of its invocation and of its completion.
 fn ops(ops: &[(&str, &str, &str)]) -> String {
-    let line = |(f, asked, told): &(&str, &str, &str)| {
+    let line = |(f, invoked, returned): &(&str, &str, &str)| {
         format!(
-            "{{:process 0 :type :invoke :f :{f} :value {asked}}}\n{{:process 0 :type :ok :f :{f} :value {told}}}\n"
+            "{{:process 0 :type :invoke :f :{f} :value {invoked}}}\n{{:process 0 :type :ok :f :{f} :value {returned}}}\n"
         )
     };
     ops.iter().map(line).collect()
@@ -27,7 +27,7 @@ fn holds(calls: &Calls) -> bool {
 }
 
 #[test]
-fn a_completion_fills_in_what_was_left_open() {
+fn a_completion_fills_in_missing_values() {
     for (text, expected) in [
         (ops(&[("write", "nil", "5"), ("read", "nil", "5")]), true),
         (ops(&[("write", "1", "nil"), ("read", "nil", "1")]), true),
@@ -54,7 +54,7 @@ fn a_completion_fills_in_what_was_left_open() {
 
 #[test]
 fn a_completion_that_contradicts_its_invocation_is_refused_with_its_line() {
-    for (f, asked, told, why) in [
+    for (f, invoked, returned, why) in [
         ("write", "1", "2", "write 1 was completed with 2"),
         ("cas", "[1 2]", "[1 3]", "cas [1 2] was completed with [1 3]"),
         ("write", "[7 1]", "[7 2]", "write 1 was completed with 2"),
@@ -95,14 +95,18 @@ fn a_completion_that_contradicts_its_invocation_is_refused_with_its_line() {
             "[:r 1 nil] was completed with [:w 1 2]",
         ),
     ] {
-        let key = if asked.starts_with("[7") { "[7 nil]" } else { "nil" };
+        let key = if invoked.starts_with("[7") {
+            "[7 nil]"
+        } else {
+            "nil"
+        };
         let before = if f == "txn" || f == "read" {
             String::new()
         } else {
             ops(&[("read", key, key)])
         };
         let line = before.lines().count() + 2;
-        let error = read(&(before + &ops(&[(f, asked, told)])), Format::JepsenEdn).unwrap_err();
+        let error = read(&(before + &ops(&[(f, invoked, returned)])), Format::JepsenEdn).unwrap_err();
         assert!(error.starts_with(&format!("h:{line}: {why}; ")), "{error}");
     }
 }
@@ -110,16 +114,16 @@ fn a_completion_that_contradicts_its_invocation_is_refused_with_its_line() {
 /// Some tests write down what a read returns before it returns anything.
 #[test]
 fn a_read_may_be_invoked_with_an_empty_collection() {
-    for (asked, full, empty) in [("#{}", "#{1}", "#{}"), ("[]", "[1]", "[]")] {
-        for (told, expected) in [(full, true), (empty, false)] {
-            let text = ops(&[("add", "1", "1"), ("read", asked, told)]);
+    for (invoked, full, empty) in [("#{}", "#{1}", "#{}"), ("[]", "[1]", "[]")] {
+        for (returned, expected) in [(full, true), (empty, false)] {
+            let text = ops(&[("add", "1", "1"), ("read", invoked, returned)]);
             assert_eq!(holds(&calls(&text, Format::JepsenEdn)), expected, "{text}");
             // Of several sets.
-            let (asked, told) = (format!("[7 {asked}]"), format!("[7 {told}]"));
+            let (invoked, returned) = (format!("[7 {invoked}]"), format!("[7 {returned}]"));
             let text = ops(&[
                 ("add", "[7 1]", "[7 1]"),
                 ("read", "[8 #{}]", "[8 nil]"),
-                ("read", &asked, &told),
+                ("read", &invoked, &returned),
             ]);
             assert_eq!(holds(&calls(&text, Format::JepsenEdn)), expected, "{text}");
         }
@@ -130,15 +134,15 @@ fn a_read_may_be_invoked_with_an_empty_collection() {
 #[test]
 fn a_transaction_may_complete_without_a_value() {
     for wrote in ["[[:append 1 2]]", "[[:w 1 2]]"] {
-        for (told, expected) in [("nil", true), ("[[:r 1 nil]]", false)] {
-            let text = ops(&[("txn", wrote, wrote), ("txn", "[[:r 1 nil]]", told)]);
+        for (returned, expected) in [("nil", true), ("[[:r 1 nil]]", false)] {
+            let text = ops(&[("txn", wrote, wrote), ("txn", "[[:r 1 nil]]", returned)]);
             assert_eq!(holds(&calls(&text, Format::JepsenEdn)), expected, "{text}");
         }
     }
 }
 
 #[test]
-fn a_list_that_nobody_appends_to_is_empty_beside_registers() {
+fn a_list_without_appends_is_empty_among_registers() {
     let wrote = ("txn", "[[:w 1 2]]", "[[:w 1 2]]");
     for (seen, expected) in [
         ("[[:r 1 2] [:r 3 []]]", true),
@@ -154,7 +158,7 @@ fn a_list_that_nobody_appends_to_is_empty_beside_registers() {
 
 /// What failed, or what nobody knows of, was what it was invoked with, whatever the completion carries.
 #[test]
-fn a_failure_tells_nothing_of_what_was_asked() {
+fn a_failure_does_not_change_the_argument() {
     for kind in ["fail", "info"] {
         let text = format!(
             "{{:process 1 :type :invoke :f :write :value 1}}\n{{:process 1 :type :{kind} :f :write :value 2}}\n"
@@ -172,11 +176,11 @@ fn a_failure_tells_nothing_of_what_was_asked() {
 }
 
 #[test]
-fn a_cas_that_answers_false_did_not_succeed() {
-    let cas = |told: &str| {
+fn a_cas_that_returns_false_did_not_succeed() {
+    let cas = |returned: &str| {
         let text = ops(&[
             ("write", "1", "nil"),
-            ("cas", "[5 2]", told),
+            ("cas", "[5 2]", returned),
             ("read", "nil", "1"),
         ]);
         calls(&text, Format::JepsenEdn)
@@ -187,7 +191,7 @@ fn a_cas_that_answers_false_did_not_succeed() {
 
 /// As Jepsen's test of etcd writes them: for all keys, and in the files of single keys.
 #[test]
-fn versions_are_told_from_values() {
+fn versions_are_distinguished_from_values() {
     let with_key = |value: &str| format!("[7 {value}]");
     let tagged = |value: &str| format!("#jepsen.independent.Tuple [7 {value}]");
     let alone = |value: &str| value.to_owned();
@@ -198,10 +202,10 @@ fn versions_are_told_from_values() {
                 ("cas", "[nil [3 4]]", "[2 [3 4]]"),
                 ("read", "[nil nil]", seen),
             ];
-            let values = values.map(|(f, asked, told)| (f, of_key(asked), of_key(told)));
+            let values = values.map(|(f, invoked, returned)| (f, of_key(invoked), of_key(returned)));
             let values: Vec<(&str, &str, &str)> = values
                 .iter()
-                .map(|(f, asked, told)| (*f, &**asked, &**told))
+                .map(|(f, invoked, returned)| (*f, &**invoked, &**returned))
                 .collect();
             ops(&values)
                 + &format!(
@@ -224,7 +228,7 @@ fn versions_are_told_from_values() {
 /// Jepsen's model of etcd holds a version beside the value, and values are written again and again.
 #[test]
 fn a_version_that_contradicts_the_order_is_no_less_wrong_than_a_value() {
-    let write = |asked, told| ("write", asked, told);
+    let write = |invoked, returned| ("write", invoked, returned);
     let written = [
         write("[nil 3]", "[1 3]"),
         write("[nil 4]", "[2 4]"),
@@ -267,10 +271,10 @@ fn registers_of_two_fields_have_no_versions() {
         };
         let text = |seen: &str| {
             let values = [("write", "[5 1]"), ("write", "[3 2]")].map(|(f, value)| (f, of_key(value)));
-            let (asked, seen) = (of_key("[nil nil]"), of_key(seen));
+            let (invoked, seen) = (of_key("[nil nil]"), of_key(seen));
             let mut all: Vec<(&str, &str, &str)> =
                 values.iter().map(|(f, value)| (*f, &**value, &**value)).collect();
-            all.push(("read", &asked, &seen));
+            all.push(("read", &invoked, &seen));
             ops(&all)
         };
         let right = read(&text("[3 2]"), Format::JepsenEdn).unwrap();
@@ -282,7 +286,7 @@ fn registers_of_two_fields_have_no_versions() {
 
 /// Keys of `independent` before whole transactions: each is a world of its own.
 #[test]
-fn transactions_of_several_worlds_do_not_meet() {
+fn transactions_of_independent_keys_are_separate() {
     for tag in ["", "#jepsen.independent.Tuple "] {
         let txn = |steps: &str| ("txn", format!("{tag}{steps}"));
         let text = |ops: &[(&str, String)]| {
@@ -355,7 +359,7 @@ fn transactions_need_no_process_where_they_do_not_overlap() {
 
 /// The function tells whose completion it is, where only one op of it is open.
 #[test]
-fn ops_need_no_process_where_their_functions_tell_them_apart() {
+fn ops_need_no_process_if_their_functions_differ() {
     let event = |kind: &str, f: &str, value: &str| format!("{{:type :{kind} :f :{f} :value {value}}}\n");
     let text = |seen: &str| {
         event("invoke", "read", "nil")
@@ -378,7 +382,7 @@ fn a_drain_shows_that_values_have_keys() {
 
 #[test]
 fn an_addition_is_filled_in_and_only_a_counter_may_return_another_number() {
-    for (asked, completed, seen, expected) in [
+    for (invoked, completed, seen, expected) in [
         ("nil", "4", "#{4}", true),
         ("nil", "4", "#{}", false),
         ("4", "false", "#{4}", true),
@@ -386,7 +390,7 @@ fn an_addition_is_filled_in_and_only_a_counter_may_return_another_number() {
         ("nil", "true", "1", true),
         ("4", "9", "4", true),
     ] {
-        let text = ops(&[("add", asked, completed), ("read", "nil", seen)]);
+        let text = ops(&[("add", invoked, completed), ("read", "nil", seen)]);
         assert_eq!(holds(&calls(&text, Format::JepsenEdn)), expected, "{text}");
     }
     let error = read(
@@ -397,8 +401,8 @@ fn an_addition_is_filled_in_and_only_a_counter_may_return_another_number() {
     assert!(error.starts_with("h:2: add 4 was completed with 9"), "{error}");
 }
 
-fn indeterminate(f: &str, asked: &str, completed: &str) -> String {
-    ops(&[(f, asked, completed)]).replace(":type :ok", ":type :info")
+fn indeterminate(f: &str, invoked: &str, completed: &str) -> String {
+    ops(&[(f, invoked, completed)]).replace(":type :ok", ":type :info")
 }
 
 #[test]
@@ -426,8 +430,10 @@ fn an_indeterminate_completion_fills_in_a_value_but_not_an_error() {
 
 #[test]
 fn an_update_of_an_unknown_value_is_rejected_if_a_read_may_have_seen_it() {
-    let text = |asked, seen| {
-        ops(&[("write", asked, "3")]) + &indeterminate("write", "nil", "nil") + &ops(&[("read", "nil", seen)])
+    let text = |invoked, seen| {
+        ops(&[("write", invoked, "3")])
+            + &indeterminate("write", "nil", "nil")
+            + &ops(&[("read", "nil", seen)])
     };
     let error = read(&text("nil", "4"), Format::JepsenEdn).unwrap_err();
     assert!(
@@ -435,8 +441,8 @@ fn an_update_of_an_unknown_value_is_rejected_if_a_read_may_have_seen_it() {
         "{error}"
     );
     assert!(holds(&calls(&text("nil", "3"), Format::JepsenEdn)));
-    for (asked, has_note) in [("nil", true), ("3", false)] {
-        let notes = read(&text(asked, "nil"), Format::JepsenEdn).unwrap().notes;
+    for (invoked, has_note) in [("nil", true), ("3", false)] {
+        let notes = read(&text(invoked, "nil"), Format::JepsenEdn).unwrap().notes;
         assert_eq!(notes.concat().contains("write of nil"), has_note, "{notes:?}");
     }
     // If invocations have their values, it is a write of nil.
@@ -445,15 +451,15 @@ fn an_update_of_an_unknown_value_is_rejected_if_a_read_may_have_seen_it() {
 
 #[test]
 fn a_result_that_denies_the_effect_is_rejected() {
-    for (f, asked, denied, confirmed) in [
+    for (f, invoked, denied, confirmed) in [
         ("acquire", "nil", "false", "true"),
         ("enqueue", "4", "false", "true"),
         ("write", "4", "false", "true"),
         ("cas", "[4 5]", "0", "17"),
     ] {
-        let error = read(&ops(&[(f, asked, denied)]), Format::JepsenEdn).unwrap_err();
+        let error = read(&ops(&[(f, invoked, denied)]), Format::JepsenEdn).unwrap_err();
         assert!(error.contains("no effect as `:fail`"), "{error}");
-        assert!(read(&ops(&[(f, asked, confirmed)]), Format::JepsenEdn).is_ok());
+        assert!(read(&ops(&[(f, invoked, confirmed)]), Format::JepsenEdn).is_ok());
     }
     let boolean = ops(&[
         ("write", "false", "false"),
@@ -470,12 +476,12 @@ fn a_result_that_denies_the_effect_is_rejected() {
 
 #[test]
 fn an_addition_is_filled_in_without_a_read_of_the_whole_set() {
-    for (asked, completed, found, expected) in [
+    for (invoked, completed, found, expected) in [
         ("nil", "4", "true", true),
         ("nil", "4", "false", false),
         ("4", "1", "true", true),
     ] {
-        let text = ops(&[("add", asked, completed), ("contains", "4", found)]);
+        let text = ops(&[("add", invoked, completed), ("contains", "4", found)]);
         assert_eq!(holds(&calls(&text, Format::JepsenEdn)), expected, "{text}");
     }
 }

@@ -83,7 +83,7 @@ fn logs_of_every_version_are_read() {
 
 /// As they are copied from a screen, and as Knossos once kept them.
 #[test]
-fn events_may_have_spaces_between_their_fields_and_stand_in_brackets() {
+fn events_may_have_extra_spaces_and_brackets() {
     let spaced = |event: &String| event.replace('\t', "   ");
     let in_brackets = |event: &String| format!("[{event}]");
     let spaced_in_brackets = |event: &String| format!("[{}]", spaced(event));
@@ -117,7 +117,7 @@ fn events_may_have_spaces_between_their_fields_and_stand_in_brackets() {
 
 /// The ops of a long run come after thousands of lines about its set-up.
 #[test]
-fn a_log_is_known_before_its_first_op() {
+fn a_log_is_detected_before_its_first_op() {
     let line =
         "2024-08-10 07:24:27,635{GMT}\tINFO\t[jepsen node n1] jepsen.os.debian: :n1 setting up debian\n";
     let text = line.repeat(200) + &events("4").join("\n") + "\n";
@@ -128,7 +128,7 @@ fn a_log_is_known_before_its_first_op() {
 
 /// Only the oldest logs say of a failed cas that it compared.
 #[test]
-fn a_cas_that_failed_is_no_answer_in_newer_logs() {
+fn a_failed_cas_observes_nothing_in_newer_logs() {
     let events = [
         "0\t:invoke\t:write\t3",
         "0\t:ok\t:write\t3",
@@ -145,11 +145,11 @@ fn a_cas_that_failed_is_no_answer_in_newer_logs() {
 
 /// Editors leave the last line end away, and full disks cut lines off.
 #[test]
-fn a_last_line_without_its_end_counts_if_it_is_certainly_whole() {
+fn an_unterminated_last_line_counts_if_it_is_complete() {
     let log = |written: &str, last: &str| {
         format!("0\t:invoke\t:write\t{written}\n0\t:ok\t:write\t{written}\n1\t:invoke\t:read\tnil\n{last}")
     };
-    for (written, last, is_whole) in [
+    for (written, last, is_complete) in [
         ("3", "1\t:ok\t:read\t7", true),
         ("3", "1\t:ok\t:read\t3", true),
         ("3", "1\t:ok\t:read\tnil", true),
@@ -167,7 +167,7 @@ fn a_last_line_without_its_end_counts_if_it_is_certainly_whole() {
             line: 4,
             bytes: last.len(),
         };
-        let expected = if is_whole { vec![] } else { vec![cut_off] };
+        let expected = if is_complete { vec![] } else { vec![cut_off] };
         assert_eq!(
             read_from(text.as_bytes(), None, "h").unwrap().warnings,
             expected,

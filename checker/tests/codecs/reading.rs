@@ -13,7 +13,7 @@ use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
 use super::{JEPSEN, calls, exported, read};
 
 #[test]
-fn a_jepsen_history_is_understood() {
+fn a_jepsen_history_is_parsed() {
     let calls = calls(JEPSEN, Format::JepsenEdn);
     let shown: Vec<String> = calls
         .calls
@@ -80,7 +80,7 @@ fn a_reused_process_does_not_complete_its_old_op() {
 
 /// Java names constants in capitals, and strings that were keywords may keep their colon.
 #[test]
-fn names_and_times_are_understood_as_other_languages_write_them() {
+fn names_and_times_from_other_languages_are_parsed() {
     let json = r#"{"process":1,"type":"INVOKE","f":"WRITE","value":4,"time":1.65E12}
 {"process":1,"type":"OK","f":"WRITE","value":4,"time":1.65E12}
 {"process":1.0,"type":":invoke","f":":read","value":null,"time":1650000000010}
@@ -215,7 +215,7 @@ fn binary_files_and_other_encodings_are_rejected() {
 }
 
 #[test]
-fn a_file_that_is_cut_off_is_used_as_far_as_it_goes() {
+fn a_truncated_file_is_read_up_to_the_truncation() {
     let json = exported(&calls(JEPSEN, Format::JepsenEdn), Format::ElleJson);
     let log = "INFO  jepsen.util - 0\t:invoke\t:write\t3\nINFO  jepsen.util - 0\t:ok\t:wri";
     for (text, format) in [(JEPSEN.trim_end(), Format::JepsenEdn), (&json, Format::ElleJson)] {
@@ -223,12 +223,12 @@ fn a_file_that_is_cut_off_is_used_as_far_as_it_goes() {
         for end in (0..text.len()).filter(|end| text.is_char_boundary(*end)) {
             match read(&text[..end], format) {
                 Ok(read) => {
-                    let whole = read.warnings.is_empty();
+                    let full = read.warnings.is_empty();
                     let Content::Calls(calls) = read.content else {
                         panic!("these are calls");
                     };
                     // Without a warning every event before the cut was taken.
-                    assert!(!whole || text[..end].matches("process").count() >= calls.calls.len());
+                    assert!(!full || text[..end].matches("process").count() >= calls.calls.len());
                     used += 1;
                 }
                 // A bare word may be the beginning of a longer one, but is no op.
@@ -333,7 +333,7 @@ fn a_file_that_cannot_be_opened_is_named() {
 /// A client by any other name is one: what it was answered must not be left out. Jepsen's fault injector, and what behaves
 /// like it, is none.
 #[test]
-fn a_process_with_a_name_is_a_client_if_it_invokes_or_is_answered() {
+fn a_named_process_is_a_client_if_it_invokes_or_completes() {
     let calls = |text: &str| match read(text, Format::JepsenEdn).unwrap().content {
         Content::Calls(calls) => calls,
         Content::Native(_) => panic!("no header"),
@@ -377,7 +377,7 @@ fn a_process_with_a_name_is_a_client_if_it_invokes_or_is_answered() {
 }
 
 #[test]
-fn a_field_that_an_op_has_twice_is_refused() {
+fn a_duplicate_field_is_rejected() {
     let edn =
         "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1 :value 2}";
     let error = read(edn, Format::JepsenEdn).unwrap_err();

@@ -21,7 +21,7 @@ fn shown(read: &Imported) -> Vec<String> {
 }
 
 #[test]
-fn binary_dbcop_histories_are_detected_and_must_be_whole() {
+fn binary_dbcop_histories_are_detected_and_must_be_complete() {
     let numbers = |all: &[u64]| -> Vec<u8> { all.iter().flat_map(|number| number.to_le_bytes()).collect() };
     let event =
         |is_write: u8, value: u64, is_ok: u8| [vec![is_write], numbers(&[7, value]), vec![is_ok]].concat();
@@ -120,9 +120,9 @@ fn the_formats_of_sessions_are_detected_and_give_the_same_transactions() {
 
 #[test]
 fn deletes_reordered_steps_flat_cas_and_final_reads_are_understood() {
-    let op = |f: &str, asked: &str, told: &str| {
+    let op = |f: &str, invoked: &str, returned: &str| {
         read(&format!(
-            "{{:process 0 :type :invoke :f :{f} :value {asked}}} {{:process 0 :type :ok :f :{f} :value {told}}}"
+            "{{:process 0 :type :invoke :f :{f} :value {invoked}}} {{:process 0 :type :ok :f :{f} :value {returned}}}"
         ))
     };
     let txn = op("txn", "[[:delete 1] [:r 2 nil]]", "[[:r 2 3] [:delete 1]]");
@@ -134,7 +134,7 @@ fn deletes_reordered_steps_flat_cas_and_final_reads_are_understood() {
 }
 
 #[test]
-fn set_full_counts_the_fate_of_each_element() {
+fn set_full_counts_the_outcome_of_each_element() {
     let ops = [
         ("add", "1"),
         ("add", "2"),
@@ -144,9 +144,9 @@ fn set_full_counts_the_fate_of_each_element() {
         ("add", "4"),
     ];
     let lines = (0_u64..).zip(ops).map(|(at, (f, value))| {
-        let (asked, start_ns) = (if f == "read" { "nil" } else { value }, at * 10_000_000);
+        let (invoked, start_ns) = (if f == "read" { "nil" } else { value }, at * 10_000_000);
         format!(
-            "{{:process 0 :type :invoke :f :{f} :value {asked} :time {start_ns}}} {{:process 0 :type :ok :f :{f} :value {value} :time {}}}\n",
+            "{{:process 0 :type :invoke :f :{f} :value {invoked} :time {start_ns}}} {{:process 0 :type :ok :f :{f} :value {value} :time {}}}\n",
             start_ns + 1_000_000
         )
     });

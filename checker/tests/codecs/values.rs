@@ -32,7 +32,7 @@ fn values_that_clojure_calls_equal_are_one_value_and_keep_their_form() {
 }
 
 #[test]
-fn numbers_are_told_apart_and_half_characters_are_refused() {
+fn numbers_are_distinguished_and_lone_surrogates_are_rejected() {
     let json = |value: &str| {
         let line =
             |kind: &str| format!("{{\"process\":0,\"type\":\"{kind}\",\"f\":\"write\",\"value\":{value}}}\n");
@@ -75,9 +75,9 @@ fn numbers_are_told_apart_and_half_characters_are_refused() {
 
 /// A history of ops one after the other, each with what it was invoked with and what it returned.
 fn one_by_one(ops: &[(&str, &str, &str)]) -> Calls {
-    let line = |(f, asked, told): &(&str, &str, &str)| {
+    let line = |(f, invoked, returned): &(&str, &str, &str)| {
         format!(
-            "{{:process 0 :type :invoke :f :{f} :value {asked}}}\n{{:process 0 :type :ok :f :{f} :value {told}}}\n"
+            "{{:process 0 :type :invoke :f :{f} :value {invoked}}}\n{{:process 0 :type :ok :f :{f} :value {returned}}}\n"
         )
     };
     calls(&ops.iter().map(line).collect::<String>(), Format::JepsenEdn)
@@ -93,7 +93,7 @@ fn holds(model: BuiltIn, ops: &[(&str, &str, &str)]) -> bool {
 }
 
 #[test]
-fn keys_are_told_by_every_op_that_asks() {
+fn keys_are_inferred_from_every_invocation() {
     let (a, b) = (r#"["a" nil]"#, r#"["b" nil]"#);
     for (acquire, release) in [("acquire", "release"), ("lock", "unlock")] {
         assert!(holds(
@@ -135,7 +135,7 @@ fn a_lock_whose_pairs_may_be_keys_or_not_is_refused() {
 
 /// What an acquisition returns as it was sent is no token, which would have to grow, nor is the owner.
 #[test]
-fn a_lock_that_tells_nothing_new_has_no_tokens() {
+fn a_lock_without_new_result_values_has_no_tokens() {
     let model = |ops| BuiltIn::of_calls(&one_by_one(ops));
     let echoed = [
         ("acquire", "1", "1"),

@@ -19,7 +19,7 @@ fn without_places(mut calls: Calls) -> Calls {
 }
 
 #[test]
-fn what_is_written_is_read_back() {
+fn histories_round_trip() {
     let original = calls(JEPSEN, Format::JepsenEdn);
     let edn = exported(&original, Format::JepsenEdn);
     assert_eq!(
@@ -126,7 +126,7 @@ fn json_holds_every_number_that_it_can_write_and_no_two_processes_as_one() {
 
 /// Whoever writes down only what was answered does not say what began before what: nor does what is written of it.
 #[test]
-fn transactions_that_nobody_invoked_stay_without_an_order() {
+fn transactions_without_invocations_stay_unordered() {
     let line = |process, time, value| {
         format!("{{:type :ok, :process {process}, :f :txn, :time {time}, :value [[:append 1 {value}]]}}\n")
     };

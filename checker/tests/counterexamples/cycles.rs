@@ -22,7 +22,7 @@ fn cycle(ops: Vec<Op>) -> (String, Vec<String>) {
 }
 
 #[test]
-fn cycles_tell_what_must_come_before_what() {
+fn cycles_explain_each_ordering_constraint() {
     let (line, steps) = cycle(vec![read_nil(2, 3, 4), write(1, 5, 0, 1)]);
     assert_eq!(
         line,

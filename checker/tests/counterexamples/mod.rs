@@ -237,7 +237,7 @@ fn reads_of_repeated_values_can_be_non_monotonic() {
 }
 
 #[test]
-fn values_from_nowhere_and_from_failed_writes_are_told_apart() {
+fn phantom_values_and_failed_writes_are_distinguished() {
     let c = found(vec![write(1, 1, 0, 1), read(2, 9, 2, 3)]);
     assert_eq!((c.class, c.ops.len()), (AnomalyClass::PhantomValue, 1));
     assert_eq!(c.reason, "process 2 read 9, but 9 was never written");
@@ -257,7 +257,7 @@ fn values_from_nowhere_and_from_failed_writes_are_told_apart() {
 }
 
 #[test]
-fn a_read_of_what_is_yet_to_be_written_comes_from_the_future() {
+fn a_read_of_a_later_write_is_a_future_read() {
     let c = found(vec![read(2, 5, 0, 1), write(1, 5, 4, 5)]);
     assert_eq!((c.class, c.ops.len()), (AnomalyClass::FutureRead, 2));
     assert_eq!(
@@ -293,7 +293,7 @@ fn a_cas_that_succeeds_on_an_overwritten_value_loses_the_write() {
 }
 
 #[test]
-fn a_write_that_no_later_read_knows_of_is_lost() {
+fn a_write_that_no_later_read_observes_is_lost() {
     let c = found(vec![
         write(1, 1, 0, 1),
         write(2, 2, 2, 3),
@@ -305,18 +305,18 @@ fn a_write_that_no_later_read_knows_of_is_lost() {
 
 /// A node that is cut off goes on to serve what it has.
 #[test]
-fn a_write_is_lost_where_every_node_has_forgotten_it() {
-    let asked = |node, mut op: Op| {
+fn a_write_is_lost_if_no_node_returns_it() {
+    let invoked = |node, mut op: Op| {
         op.node = Some(NodeName(node));
         op
     };
     let of = |last_node| {
         found(vec![
-            asked(0, write(1, 1, 0, 1)),
-            asked(0, write(2, 2, 2, 3)),
-            asked(1, read(3, 2, 4, 5)),
-            asked(0, read(4, 1, 6, 7)),
-            asked(last_node, read(5, 1, 8, 9)),
+            invoked(0, write(1, 1, 0, 1)),
+            invoked(0, write(2, 2, 2, 3)),
+            invoked(1, read(3, 2, 4, 5)),
+            invoked(0, read(4, 1, 6, 7)),
+            invoked(last_node, read(5, 1, 8, 9)),
         ])
     };
     assert_eq!(of(0).class, AnomalyClass::StaleRead);
@@ -367,7 +367,7 @@ fn the_anomaly_at_the_end_of_a_long_history_is_found_and_shrunk() {
 }
 
 #[test]
-fn a_part_of_a_history_names_ops_by_their_place_in_the_whole() {
+fn a_sub_history_names_ops_by_their_original_index() {
     let mut ops = vec![
         write(1, 4, 0, 1),
         read(9, 4, 2, 3),
@@ -378,16 +378,16 @@ fn a_part_of_a_history_names_ops_by_their_place_in_the_whole() {
     for op in &mut ops {
         op.read_mode = Some(ReadModeId(u8::from(op.process == ProcessId(3))));
     }
-    let whole = history(ops);
+    let full = history(ops);
     let verdict =
-        |mode| check_linearizable(&whole.for_read_mode(ReadModeId(mode)), &Options::default()).verdict;
+        |mode| check_linearizable(&full.for_read_mode(ReadModeId(mode)), &Options::default()).verdict;
     assert!(verdict(0).is_valid());
     let stale = verdict(1);
     assert_eq!(stale.counterexample().map(|c| c.culprit), Some(OpIndex(4)));
 }
 
 #[test]
-fn a_spent_budget_is_unknown_and_never_valid() {
+fn an_exhausted_budget_is_unknown_and_never_valid() {
     // 24 concurrent writes of the same few values, and reads that ask which came when.
     let mut ops: Vec<Op> = (0..48).map(|i| write(i, i as i64 % 5, 0, 1_000)).collect();
     ops.extend((0..40).map(|i| read(100, (i * i) as i64 % 5, 10 * i + 1, 10 * i + 2)));
@@ -400,7 +400,7 @@ fn a_spent_budget_is_unknown_and_never_valid() {
     match check_linearizable(&history, &options).verdict {
         Verdict::Unknown(UnknownReason::Spent(undecided)) => {
             assert_eq!(
-                (undecided.spent, undecided.objects, undecided.of),
+                (undecided.exceeded, undecided.objects, undecided.of),
                 (Spent::Memory, 1, 1)
             );
             let Some((None, reached)) = undecided.furthest else {
@@ -415,7 +415,7 @@ fn a_spent_budget_is_unknown_and_never_valid() {
         ..Options::default()
     };
     match check_linearizable(&history, &options).verdict {
-        Verdict::Unknown(UnknownReason::Spent(undecided)) => assert_eq!(undecided.spent, Spent::Time),
+        Verdict::Unknown(UnknownReason::Spent(undecided)) => assert_eq!(undecided.exceeded, Spent::Time),
         other => panic!("{other:?}"),
     }
 }

@@ -15,7 +15,7 @@ fn compare_found(op: Op, value: i64) -> Op {
 }
 
 #[test]
-fn stale_reads_have_one_shape_whoever_wrote_and_however() {
+fn the_shape_of_a_stale_read_is_independent_of_the_writer() {
     let expected = "write a > write b > read a";
     let first = write(1, 4, 0, 1);
     assert_eq!(
@@ -44,7 +44,7 @@ fn stale_reads_have_one_shape_whoever_wrote_and_however() {
 }
 
 #[test]
-fn what_tells_failures_apart_stays() {
+fn different_failures_have_different_shapes() {
     let (one, other) = (write(1, 4, 0, 1), write(2, 5, 2, 3));
     // An update that goes by an old value is no read mode's fault.
     let by_old = "write a > write b > cas a";
@@ -59,7 +59,7 @@ fn what_tells_failures_apart_stays() {
 }
 
 #[test]
-fn the_order_of_ops_side_by_side_is_chance() {
+fn shapes_ignore_the_order_of_concurrent_ops() {
     let seen = |first: (u64, u64), second: (u64, u64)| {
         let writes = [write(1, 1, first.0, first.1), write(2, 2, second.0, second.1)];
         let reads = [read(3, 1, 20, 21), read(3, 2, 22, 23), read(3, 1, 24, 25)];

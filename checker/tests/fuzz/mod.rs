@@ -99,7 +99,7 @@ fn fuzz(seeds: &'static [&'static [u8]], format: Option<Format>) {
         // Mostly a few edits, which may leave a valid history; sometimes up to 64.
         let edits_max = 1 << (random.next_u32() % 7);
         let edits: Vec<Edit> = (0..=random.next_u32() % edits_max)
-            .map(|_| Edit::draw(&mut random))
+            .map(|_| Edit::generate(&mut random))
             .collect();
         let bytes = apply(seeds, random.next_u32() as u8, &edits);
         let passed = std::panic::catch_unwind(|| import(&bytes, format)).is_ok();

@@ -115,7 +115,7 @@ pub(crate) enum Edit {
 
 impl Edit {
     /// A random edit.
-    pub(crate) fn draw(random: &mut ChaCha8Rng) -> Self {
+    pub(crate) fn generate(random: &mut ChaCha8Rng) -> Self {
         let [at, from, length] = [(); 3].map(|()| random.next_u32() as u16);
         let [kind, first, second, shift] = random.next_u32().to_le_bytes();
         // Small numbers, which collide with others in the history, are as likely as large ones.

@@ -76,9 +76,9 @@ fn next_line(input: &mut impl BufRead) -> Result<Option<(Vec<u8>, bool)>, Proble
     Ok((read > 0).then_some((line, is_ended)))
 }
 
-struct Draw(ChaCha8Rng);
+struct Generator(ChaCha8Rng);
 
-impl Draw {
+impl Generator {
     fn below(&mut self, n: usize) -> usize {
         (self.0.next_u64() % n as u64) as usize
     }
@@ -101,7 +101,7 @@ impl Draw {
         Value(self.number() as i64)
     }
 
-    fn answer(&mut self) -> Answer {
+    fn response(&mut self) -> Answer {
         let (value, version, term) = (self.value(), self.number(), self.number());
         let (is_nil, node, error) = (self.maybe(()).is_some(), self.node(), self.number() as u16);
         let observed = if is_nil { None } else { Some(value) };
@@ -133,9 +133,9 @@ impl Draw {
                 read_mode: self.maybe(mode),
                 node: self.maybe(node),
             },
-            1 => EventKind::Ok(self.answer()),
-            2 => EventKind::Fail(self.answer()),
-            _ => EventKind::Info(self.answer()),
+            1 => EventKind::Ok(self.response()),
+            2 => EventKind::Fail(self.response()),
+            _ => EventKind::Info(self.response()),
         };
         Event {
             time_ns: self.number(),
@@ -167,8 +167,8 @@ impl Draw {
     }
 }
 
-fn draw(seed: u64) -> Draw {
-    Draw(ChaCha8Rng::seed_from_u64(seed))
+fn generator(seed: u64) -> Generator {
+    Generator(ChaCha8Rng::seed_from_u64(seed))
 }
 
 fn header() -> Header {
@@ -195,15 +195,15 @@ fn line(event: Event) -> Vec<u8> {
 }
 
 #[test]
-fn a_line_that_is_taken_is_what_the_json_parser_makes_of_it() {
-    let mut draw = draw(1);
+fn the_fast_scanner_agrees_with_the_json_parser() {
+    let mut generator = generator(1);
     let (mut taken, mut refused) = (0, 0);
     for _ in 0..crate::testing::cases(500_000) {
-        let mut text = line(draw.event());
+        let mut text = line(generator.event());
         let has_plain_names = !text.iter().any(|b| *b == b'\\' || *b >= 0x80);
         assert_eq!(parse_written(&text).is_some(), has_plain_names);
-        for _ in 0..1 + draw.below(3) {
-            draw.mutate(&mut text);
+        for _ in 0..1 + generator.below(3) {
+            generator.mutate(&mut text);
         }
         match parse_written(&text) {
             None => refused += 1,
@@ -225,29 +225,29 @@ fn a_line_that_is_taken_is_what_the_json_parser_makes_of_it() {
 
 /// Whether both readings end alike: with the same history and warnings, or with the same words about the same line.
 fn assert_same(text: &[u8], sizes: Sizes) {
-    let words = |read: Result<Parsed, ReadError>| {
+    let summary = |read: Result<Parsed, ReadError>| {
         read.map(|p| (p.header, p.history, p.warnings))
             .map_err(|error| error.to_string())
     };
-    let fast = words(read_in_pieces(text, "h", sizes).map(|(parsed, _)| parsed));
-    let plain = words(read_plainly(text, "h"));
+    let fast = summary(read_in_pieces(text, "h", sizes).map(|(parsed, _)| parsed));
+    let plain = summary(read_plainly(text, "h"));
     assert_eq!(fast, plain, "{}", String::from_utf8_lossy(text));
 }
 
 #[test]
-fn a_file_reads_the_same_however_it_is_cut_to_pieces() {
-    let mut draw = draw(2);
+fn parsing_is_independent_of_chunk_boundaries() {
+    let mut generator = generator(2);
     let mut texts = vec![SEED_FILE.to_vec()];
-    texts.extend((0..20).map(|_| coherent(&mut draw)));
+    texts.extend((0..20).map(|_| coherent(&mut generator)));
     for round in 0..crate::testing::cases(4_000) as usize {
         let mut text = texts[round % texts.len()].clone();
-        for _ in 0..draw.below(3) {
-            draw.mutate(&mut text);
+        for _ in 0..generator.below(3) {
+            generator.mutate(&mut text);
         }
-        text.truncate(text.len() - draw.below(2) * draw.below(text.len()));
+        text.truncate(text.len() - generator.below(2) * generator.below(text.len()));
         let sizes = Sizes {
-            window: 1 + draw.below(600),
-            chunk: 1 + draw.below(300),
+            window: 1 + generator.below(600),
+            chunk: 1 + generator.below(300),
         };
         assert_same(&text, sizes);
         assert_same(&text, Sizes::default());
@@ -255,18 +255,18 @@ fn a_file_reads_the_same_however_it_is_cut_to_pieces() {
 }
 
 /// A file whose events follow from each other, so that reading does not end at once.
-fn coherent(draw: &mut Draw) -> Vec<u8> {
+fn coherent(generator: &mut Generator) -> Vec<u8> {
     let events = (0..40).map(|number| {
         let (process, is_invoked) = (number / 2 % 3, number % 2 == 0);
         let kind = if is_invoked {
             EventKind::Invoke {
-                read_mode: draw.maybe(ReadModeId(0)),
-                node: draw.maybe(NodeName(2)),
+                read_mode: generator.maybe(ReadModeId(0)),
+                node: generator.maybe(NodeName(2)),
             }
         } else {
             EventKind::Ok(Answer {
                 observed: None,
-                ..draw.answer()
+                ..generator.response()
             })
         };
         Event {
@@ -283,7 +283,7 @@ fn coherent(draw: &mut Draw) -> Vec<u8> {
 }
 
 #[test]
-fn lines_of_every_length_about_the_bound_read_the_same() {
+fn lines_near_the_length_limit_parse_identically() {
     let good = br#"{"index":0,"time":1,"type":"invoke","process":0,"f":"read","key":1,"node":"n1"}"#;
     for length in MAX_LINE_BYTES - 2..MAX_LINE_BYTES + 4 {
         for (byte, end) in [
@@ -319,7 +319,7 @@ impl Read for Failing<'_> {
 }
 
 #[test]
-fn what_comes_before_a_failure_of_the_input_is_judged_first() {
+fn parse_errors_take_precedence_over_later_io_errors() {
     let mut long = SEED_FILE.to_vec();
     long.extend(std::iter::repeat_n(b'x', MAX_LINE_BYTES + 1));
     let texts = (0..SEED_FILE.len()).map(|end| &SEED_FILE[..end]);
@@ -330,7 +330,7 @@ fn what_comes_before_a_failure_of_the_input_is_judged_first() {
         };
         let fast = read_in_pieces(BufReader::new(Failing(text)), "h", sizes).map(|(parsed, _)| parsed);
         let plain = read_plainly(BufReader::new(Failing(text)), "h");
-        let words = |read: Result<Parsed, ReadError>| read.expect_err("it fails").to_string();
-        assert_eq!(words(fast), words(plain));
+        let summary = |read: Result<Parsed, ReadError>| read.expect_err("it fails").to_string();
+        assert_eq!(summary(fast), summary(plain));
     }
 }

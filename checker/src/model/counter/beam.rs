@@ -129,7 +129,7 @@ impl Beam<'_> {
                     .find(|all| !all.is_empty())?;
                 busy &= !(1 << slot);
                 budget
-                    .look()
+                    .check_deadline()
                     .and_then(|()| budget.spend(size_of_val(&self.paths[..])))
                     .ok()?;
             } else {
@@ -235,7 +235,7 @@ impl Beam<'_> {
             for (adds, sum) in &subsets {
                 let mut amounts = Vec::new();
                 if (0..=depth)
-                    .any(|depth| self.make_up(count.wrapping_sub(*sum), depth, &start.used, &mut amounts))
+                    .any(|depth| self.decompose(count.wrapping_sub(*sum), depth, &start.used, &mut amounts))
                 {
                     let (pending, cost) = (start.pending & !adds & !reads, start.cost + amounts.len() as u32);
                     steps.push(Step {
@@ -253,7 +253,7 @@ impl Beam<'_> {
     }
 
     /// Whether `depth` more unused indeterminate additions sum to `difference`. If so, they are added to `chosen`.
-    fn make_up(&mut self, difference: i64, depth: usize, used: &[u32], chosen: &mut Vec<usize>) -> bool {
+    fn decompose(&mut self, difference: i64, depth: usize, used: &[u32], chosen: &mut Vec<usize>) -> bool {
         self.steps_left = self.steps_left.saturating_sub(1);
         let places = match depth {
             0 => return difference == 0,
@@ -269,7 +269,7 @@ impl Beam<'_> {
                 && used[place] as usize + chosen.iter().filter(|other| **other == place).count() < begun.len()
             {
                 chosen.push(place);
-                if self.make_up(difference.wrapping_sub(*amount), depth - 1, used, chosen) {
+                if self.decompose(difference.wrapping_sub(*amount), depth - 1, used, chosen) {
                     return true;
                 }
                 chosen.pop();
@@ -307,7 +307,7 @@ mod tests {
     /// A linearizable history of about ten concurrent clients, in which a fifth of the ops time out.
     fn history(choices: &mut Choices, least: i64) -> Vec<TimedOp<Op>> {
         let mut count = 0;
-        let op = |moment: u64| {
+        let op = |time: u64| {
             let (times_out, amount) = (choices.percent(20), least + choices.below(40) as i64);
             let op = if choices.percent(50) {
                 Op::Add(amount)
@@ -317,7 +317,7 @@ mod tests {
             if op == Op::Add(amount) && (!times_out || choices.percent(50)) {
                 count += amount;
             }
-            let (start_ns, end_ns) = (moment - choices.below(10), moment + choices.below(10));
+            let (start_ns, end_ns) = (time - choices.below(10), time + choices.below(10));
             TimedOp {
                 op,
                 start_ns,

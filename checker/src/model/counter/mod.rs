@@ -3,7 +3,7 @@
 mod beam;
 
 use super::lower::{
-    BadCall, Named, Object, Part, answer, int, may_have_happened, no_such, objects, reject_false,
+    BadCall, Named, Object, Part, int, may_have_happened, no_such, objects, ok_result, reject_false,
 };
 use super::why::Case;
 use super::{Model, Shortcut, TimedOp};
@@ -185,7 +185,7 @@ fn op(call: &Call) -> Result<Option<Op>, String> {
         }
     };
     Ok(match &*call.f {
-        "read" => match answer(call) {
+        "read" => match ok_result(call) {
             // A store has no value for a counter before its first update.
             Some(Datum::Nil) => Some(Op::Read(0)),
             Some(value) => Some(Op::Read(int(call, value)?)),

@@ -8,9 +8,11 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashSet;
 
-use super::lower::{BadCall, Named, Object, Part, answer, may_have_happened, no_such, objects, wrong_value};
+use super::lower::{
+    BadCall, Named, Object, Part, may_have_happened, no_such, objects, ok_result, wrong_value,
+};
 use super::sequence::{EMPTY, Tree, UNREAD};
-use super::why::{Case, Change, QUESTIONS_MAX, Question, deed, value};
+use super::why::{Case, Change, QUESTIONS_MAX, Question, describe_call, value};
 use super::{Model, Shortcut, TimedOp};
 use crate::budget::{Budget, Spent};
 use crate::call::{Call, Calls, Datum};
@@ -37,16 +39,16 @@ pub(super) struct KeyValue {
 }
 
 impl KeyValue {
-    fn new(asked: Vec<TimedOp<Asked>>, texts: Option<Arc<Vec<Vec<u32>>>>) -> (Self, Vec<TimedOp<Op>>) {
+    fn new(requests: Vec<TimedOp<Request>>, texts: Option<Arc<Vec<Vec<u32>>>>) -> (Self, Vec<TimedOp<Op>>) {
         let mut tree = Tree::default();
         let mut nodes = tree
-            .insert_all(asked.iter().filter_map(|op| op.op.got()))
+            .insert_all(requests.iter().filter_map(|op| op.op.got()))
             .into_iter();
-        let ops = asked.into_iter().map(|op| TimedOp {
+        let ops = requests.into_iter().map(|op| TimedOp {
             op: match op.op {
-                Asked::Get(_) => Op::Is(nodes.next().expect("each was inserted")),
-                Asked::Put(sequence) => Op::Put(tree.grow(EMPTY, &sequence)),
-                Asked::Append(elements) => Op::Append(elements.into()),
+                Request::Get(_) => Op::Is(nodes.next().expect("each was inserted")),
+                Request::Put(sequence) => Op::Put(tree.grow(EMPTY, &sequence)),
+                Request::Append(elements) => Op::Append(elements.into()),
             },
             start_ns: op.start_ns,
             end_ns: op.end_ns,
@@ -76,7 +78,7 @@ impl KeyValue {
         })?;
         Some(format!(
             "{saw}, which lacks an append that came after {}: {}",
-            deed(case.call(origin)),
+            describe_call(case.call(origin)),
             case.returned(skipped)
         ))
     }
@@ -144,23 +146,23 @@ impl Model for KeyValue {
             pieces
         };
         let op = |op: &TimedOp<Op>| {
-            let asked = match &op.op {
+            let requests = match &op.op {
                 // No get can follow it, whatever is removed.
-                Op::Put(UNREAD) => Asked::Put(vec![UNREAD]),
-                Op::Put(node) => Asked::Put(rest(self.tree.elements(*node))),
-                Op::Append(piece) => Asked::Append(rest(piece.to_vec())),
+                Op::Put(UNREAD) => Request::Put(vec![UNREAD]),
+                Op::Put(node) => Request::Put(rest(self.tree.elements(*node))),
+                Op::Append(piece) => Request::Append(rest(piece.to_vec())),
                 Op::Is(node) => {
                     let pieces = self.tree.elements(*node);
                     let first = self.tree.grow(EMPTY, pieces.get(..1).unwrap_or_default());
                     match put.contains(&first) || put.contains(&EMPTY) {
-                        true => Asked::Append(Vec::new()),
-                        false => Asked::Get(rest(pieces)),
+                        true => Request::Append(Vec::new()),
+                        false => Request::Get(rest(pieces)),
                     }
                 }
             };
-            let does_nothing = matches!(&asked, Asked::Append(nothing) if nothing.is_empty());
+            let does_nothing = matches!(&requests, Request::Append(nothing) if nothing.is_empty());
             TimedOp {
-                op: asked,
+                op: requests,
                 start_ns: op.start_ns,
                 end_ns: op.end_ns.filter(|_| !does_nothing),
             }
@@ -169,19 +171,19 @@ impl Model for KeyValue {
     }
 }
 
-/// Whether `whole` contains `part`.
-fn has(whole: &[u32], part: &[u32]) -> bool {
-    part.is_empty() || whole.windows(part.len()).any(|window| window == part)
+/// Whether `full_text` contains `part`.
+fn has(full_text: &[u32], part: &[u32]) -> bool {
+    part.is_empty() || full_text.windows(part.len()).any(|window| window == part)
 }
 
 /// An operation before interning.
-enum Asked {
+enum Request {
     Get(Vec<u32>),
     Put(Vec<u32>),
     Append(Vec<u32>),
 }
 
-impl Asked {
+impl Request {
     fn got(&self) -> Option<&[u32]> {
         match self {
             Self::Get(sequence) => Some(sequence),
@@ -192,7 +194,7 @@ impl Asked {
 
 impl Named for KeyValue {
     fn parts(calls: &Calls) -> Result<Vec<Part<Self>>, BadCall> {
-        let part = |mut object: Object<Asked>| {
+        let part = |mut object: Object<Request>| {
             let texts = pieces::split(&mut object.ops).map(Arc::new);
             let (model, ops) = Self::new(object.ops, texts);
             Part {
@@ -202,7 +204,7 @@ impl Named for KeyValue {
                 model,
             }
         };
-        Ok(objects(calls, asked)?.into_iter().map(part).collect())
+        Ok(objects(calls, requests)?.into_iter().map(part).collect())
     }
 
     fn show(&self, state: &u32) -> String {
@@ -267,9 +269,9 @@ impl Named for KeyValue {
             Op::Put(_) | Op::Append(_) => Change::Not,
             Op::Is(_) => Change::Nothing,
         };
-        let answer = case.call(case.culprit).answer.as_ref().unwrap_or(&Datum::Nil);
-        let saw = format!("{} got {}", case.who(case.culprit), value(answer));
-        let whole = case.answer(&Question {
+        let result = case.call(case.culprit).answer.as_ref().unwrap_or(&Datum::Nil);
+        let saw = format!("{} got {}", case.who(case.culprit), value(result));
+        let full_text = case.explain_question(&Question {
             saw: saw.clone(),
             made: "wrote that".to_owned(),
             at_first: node == EMPTY,
@@ -277,7 +279,7 @@ impl Named for KeyValue {
             shows_not: &|op| matches!(op, Op::Is(other) if *other != node),
             showed: "",
             ended: "",
-            failed: &|call| matches!(&*call.f, "put" | "write" | "append") && call.argument == *answer,
+            failed: &|call| matches!(&*call.f, "put" | "write" | "append") && call.argument == *result,
         });
         // A string only loses a part of it if another is put in its place.
         let lacking = || {
@@ -291,7 +293,7 @@ impl Named for KeyValue {
                     Op::Append(other) if other == part => Change::Not,
                     Op::Append(_) | Op::Is(_) => Change::Nothing,
                 };
-                case.answer(&Question {
+                case.explain_question(&Question {
                     saw: saw.clone(),
                     made: "replaced it".to_owned(),
                     at_first: true,
@@ -303,13 +305,13 @@ impl Named for KeyValue {
                 })
             })
         };
-        whole
+        full_text
             .or_else(lacking)
             .or_else(|| self.why_skipped(case, &seen, &saw))
     }
 }
 
-fn asked(call: &Call) -> Result<Option<(Option<Datum>, Asked)>, String> {
+fn requests(call: &Call) -> Result<Option<(Option<Datum>, Request)>, String> {
     let text = |value: &Datum| match value {
         Datum::Nil => Ok(Vec::new()),
         Datum::Str(text) => Ok(text.bytes().map(u32::from).collect()),
@@ -322,13 +324,13 @@ fn asked(call: &Call) -> Result<Option<(Option<Datum>, Asked)>, String> {
         other => Err(wrong_value(call, "a string", other)),
     };
     let step = match &*call.f {
-        "get" | "read" => match answer(call) {
-            Some(value) => Some(Asked::Get(text(value)?)),
+        "get" | "read" => match ok_result(call) {
+            Some(value) => Some(Request::Get(text(value)?)),
             None => None,
         },
-        "put" | "write" if may_have_happened(call) => Some(Asked::Put(text(&call.argument)?)),
-        "append" if may_have_happened(call) => Some(Asked::Append(text(&call.argument)?)),
-        "delete" if may_have_happened(call) => Some(Asked::Put(Vec::new())),
+        "put" | "write" if may_have_happened(call) => Some(Request::Put(text(&call.argument)?)),
+        "append" if may_have_happened(call) => Some(Request::Append(text(&call.argument)?)),
+        "delete" if may_have_happened(call) => Some(Request::Put(Vec::new())),
         "put" | "write" | "append" | "delete" => None,
         _ => return Err(no_such("kv", call, "get, put, append and delete")),
     };

@@ -5,7 +5,7 @@
 use rustc_hash::FxHashMap;
 
 use super::super::sequence::{EMPTY, Tree};
-use super::Asked;
+use super::Request;
 use crate::model::TimedOp;
 
 /// The attempt ends after this many steps for each element of the strings, since pieces that overlap can take quadratic time.
@@ -13,13 +13,13 @@ const STEPS_PER_ELEMENT: usize = 8;
 
 /// Rewrites `ops` to use the numbers of pieces, and returns the text of each. A string that cannot be split becomes a piece that no op
 /// writes. Changes nothing and returns `None` if a string is ambiguous.
-pub(super) fn split(ops: &mut [TimedOp<Asked>]) -> Option<Vec<Vec<u32>>> {
+pub(super) fn split(ops: &mut [TimedOp<Request>]) -> Option<Vec<Vec<u32>>> {
     // The pieces are stored backward, so that those which end at a node of `read` are found by walking toward its root.
     let (mut read, mut written, mut texts) = (Tree::default(), Tree::default(), Vec::new());
     let mut pieces: FxHashMap<u32, u32> = FxHashMap::default();
     let mut of_updates = Vec::new();
     for op in ops.iter() {
-        if let Asked::Put(text) | Asked::Append(text) = &op.op {
+        if let Request::Put(text) | Request::Append(text) = &op.op {
             let node = written.insert(EMPTY, &text.iter().rev().copied().collect::<Vec<_>>());
             of_updates.push((node != EMPTY).then(|| {
                 *pieces.entry(node).or_insert_with(|| {
@@ -51,12 +51,12 @@ pub(super) fn split(ops: &mut [TimedOp<Asked>]) -> Option<Vec<Vec<u32>>> {
     let (mut gets, mut of_updates) = (gets.into_iter(), of_updates.into_iter());
     for op in ops {
         match &mut op.op {
-            Asked::Put(text) | Asked::Append(text) => *text = of_updates.next()?.into_iter().collect(),
-            Asked::Get(text) => {
-                let (mut node, whole) = (gets.next()?, std::mem::take(text));
+            Request::Put(text) | Request::Append(text) => *text = of_updates.next()?.into_iter().collect(),
+            Request::Get(text) => {
+                let (mut node, full_text) = (gets.next()?, std::mem::take(text));
                 if splits[node as usize].0 == 0 {
                     text.push(texts.len() as u32);
-                    texts.push(whole);
+                    texts.push(full_text);
                     continue;
                 }
                 while node != EMPTY {

@@ -3,22 +3,22 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{Example, Findings, RuleReport, Stop, Whole};
+use super::{Example, Findings, RuleInput, RuleReport, Stop};
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use crate::model::lower::{BadCall, no_such, reject_false, wrong_value};
-use crate::model::why::{deed, value};
+use crate::model::why::{describe_call, value};
 
 /// The memory per key.
 const BYTES_PER_OP: usize = 48;
 
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
-    let calls = &whole.calls.calls;
+pub(in crate::model) fn check(input: &RuleInput<'_>) -> Result<RuleReport, Stop> {
+    let calls = &input.calls.calls;
     let mut findings = Findings::new(&["inserted"], &["G2"]);
     // Per key the first insertion that succeeded.
     let mut first: FxHashMap<&Datum, u32> = FxHashMap::default();
     for (at, call) in (0..).zip(calls) {
-        whole.budget.spend(first.len() * BYTES_PER_OP)?;
+        input.budget.spend(first.len() * BYTES_PER_OP)?;
         if &*call.f != "insert" {
             return Err(BadCall::of(at, call, no_such("adya-g2", call, "insert")).into());
         }
@@ -36,8 +36,8 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
             findings.found("G2", || {
                 let reason = format!(
                     "{} and {} both succeeded, though each inserts for {} only if the other's row is absent",
-                    deed(&calls[one as usize]),
-                    deed(call),
+                    describe_call(&calls[one as usize]),
+                    describe_call(call),
                     value(key)
                 );
                 Example::new([one, at], reason)

@@ -7,27 +7,29 @@ use std::cmp::Reverse;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::table::Objects;
-use super::{Example, Findings, RuleReport, Source, Stop, Whole, numbered};
+use super::{Example, Findings, RuleInput, RuleReport, Source, Stop, numbered};
 use crate::call::{Call, Datum};
 use crate::model::BuiltIn;
-use crate::model::lower::{BadCall, answer, no_such, wrong_value};
+use crate::model::lower::{BadCall, no_such, ok_result, wrong_value};
 use crate::model::why::value;
 
 /// Checks with Jepsen's default, that no account may be overdrawn.
-pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
-    check_banks(whole, false)
+pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<RuleReport, Stop> {
+    check_banks(input, false)
 }
 
 /// Checks with overdrafts allowed.
-pub(in crate::model) fn check_with_overdrafts(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
-    check_banks(whole, true)
+pub(in crate::model) fn check_with_overdrafts(
+    input: &RuleInput<'_, impl Source>,
+) -> Result<RuleReport, Stop> {
+    check_banks(input, true)
 }
 
 /// What a read showed.
 struct Shown {
     total: i128,
     /// Whether all accounts had a balance, so that the total counts.
-    is_whole: bool,
+    is_complete: bool,
     /// An account that is overdrawn, with its balance.
     overdrawn: Option<(Datum, i64)>,
 }
@@ -59,14 +61,14 @@ struct Bank {
 
 const KINDS: [&str; 4] = ["wrong-total", "no-balance", "unknown-account", "overdrawn"];
 
-fn check_banks(whole: &Whole<'_, impl Source>, may_overdraw: bool) -> Result<RuleReport, Stop> {
+fn check_banks(input: &RuleInput<'_, impl Source>, may_overdraw: bool) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["reads"], &KINDS);
-    let initial = whole.calls.initial();
+    let initial = input.calls.initial();
     let accounts = initial.filter(|initial| initial.as_int().is_none());
     let accounts: Option<FxHashSet<Datum>> =
         accounts.map(|accounts| entries(accounts).map(|(account, _)| known_by(&account)).collect());
     let mut banks = Objects::<Bank>::default();
-    whole.calls.each(|at, call| {
+    input.calls.each(|at, call| {
         let (bank, bad) = (banks.entry(&call.key), |why| BadCall::of(at, call, why));
         if let Some(balances) = read(call).map_err(bad)? {
             bank.has_accounts |= entries(balances).next().is_some();
@@ -77,7 +79,7 @@ fn check_banks(whole: &Whole<'_, impl Source>, may_overdraw: bool) -> Result<Rul
         } else if &*call.f == "transfer" {
             bank.transferred_ns.get_or_insert(call.invoked_ns);
         }
-        Ok(whole.budget.spend(2 * bank.by_total.len() * size_of::<Reads>())?)
+        Ok(input.budget.spend(2 * bank.by_total.len() * size_of::<Reads>())?)
     })?;
     let held = |accounts: &Datum| {
         entries(accounts)
@@ -98,12 +100,12 @@ fn check_banks(whole: &Whole<'_, impl Source>, may_overdraw: bool) -> Result<Rul
         let Some(total) = certain.or_else(|| bank.usual_total()) else {
             continue;
         };
-        bank.report_wrong_totals(whole.calls, total, certain.is_some(), &mut findings);
+        bank.report_wrong_totals(input.calls, total, certain.is_some(), &mut findings);
         if let Some(reads) = bank.by_total.get(&total).filter(|_| !may_overdraw)
             && let Some((at, account, balance)) = &reads.overdrawn
         {
             findings.found_many("overdrawn", reads.overdrafts, || {
-                let (who, account) = (whole.calls.who(*at), value(account));
+                let (who, account) = (input.calls.who(*at), value(account));
                 Example {
                     allowed_by: Some(BuiltIn::OverdraftBank),
                     ..Example::new([*at], format!("{who} read {balance} in account {account}"))
@@ -117,7 +119,7 @@ fn check_banks(whole: &Whole<'_, impl Source>, may_overdraw: bool) -> Result<Rul
 impl Bank {
     fn note(&mut self, (at, end_ns): (u32, u64), shown: Shown) {
         self.reads += 1;
-        if !shown.is_whole {
+        if !shown.is_complete {
             return;
         }
         let previous = self.last.replace(at);
@@ -188,7 +190,7 @@ fn show(
     let who = &call.process;
     let mut shown = Shown {
         total: 0,
-        is_whole: true,
+        is_complete: true,
         overdrawn: None,
     };
     for (account, balance) in entries(balances) {
@@ -203,7 +205,7 @@ fn show(
         }
         match balance {
             Datum::Nil => {
-                shown.is_whole = false;
+                shown.is_complete = false;
                 findings.found("no-balance", || {
                     let account = value(&account);
                     Example::new(
@@ -226,7 +228,7 @@ fn show(
 
 /// The balances that a call returned, if it did.
 fn read(call: &Call) -> Result<Option<&Datum>, String> {
-    match (&*call.f, answer(call)) {
+    match (&*call.f, ok_result(call)) {
         ("transfer", _) | ("read", None) => Ok(None),
         ("read", Some(balances)) if is_accounts(balances) => Ok(Some(balances)),
         ("read", Some(other)) => Err(wrong_value(call, "a map of accounts to balances", other)),

@@ -3,16 +3,16 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{Example, Findings, RuleReport, Stop, Whole};
+use super::{Example, Findings, RuleInput, RuleReport, Stop};
 use crate::model::lower::{BadCall, Named, Part};
 use crate::model::set::{Op, Set, doubled};
-use crate::model::why::{deed, value};
+use crate::model::why::{describe_call, value};
 
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["added", "reads"], &["reversed", "unexpected", "duplicated"]);
-    let parts = Set::parts(whole.calls)?;
+    let parts = Set::parts(input.calls)?;
     for part in &parts {
-        judge(whole, part, &mut findings)?;
+        check_part(input, part, &mut findings)?;
     }
     let mut ops = parts.iter().flat_map(|part| &part.ops);
     if !ops.any(|op| matches!(&op.op, Op::Read(all) if !all.is_empty())) {
@@ -27,8 +27,8 @@ struct Added {
     returned: Option<(u64, usize)>,
 }
 
-fn judge(whole: &Whole<'_>, part: &Part<Set>, findings: &mut Findings) -> Result<(), Stop> {
-    let call = |at: usize| &whole.calls.calls[part.calls[at] as usize];
+fn check_part(input: &RuleInput<'_>, part: &Part<Set>, findings: &mut Findings) -> Result<(), Stop> {
+    let call = |at: usize| &input.calls.calls[part.calls[at] as usize];
     let name = |element: u32| value(part.model.name(element));
     let example = |calls: &[usize], reason: String| Example {
         object: part.label.clone(),
@@ -36,7 +36,7 @@ fn judge(whole: &Whole<'_>, part: &Part<Set>, findings: &mut Findings) -> Result
     };
     let mut added: FxHashMap<u32, Added> = FxHashMap::default();
     for (at, op) in part.ops.iter().enumerate() {
-        whole.budget.spend(added.len() * 64)?;
+        input.budget.spend(added.len() * 64)?;
         match op.op {
             Op::Add(element) => {
                 let known = added.entry(element).or_insert(Added {
@@ -64,7 +64,7 @@ fn judge(whole: &Whole<'_>, part: &Part<Set>, findings: &mut Findings) -> Result
         let (Op::Read(all), Some(end)) = (&op.op, op.end_ns) else {
             continue;
         };
-        whole.budget.spend_steps(1 + all.len(), 0)?;
+        input.budget.spend_steps(1 + all.len(), 0)?;
         findings.count("reads", 1);
         let who = &call(at).process;
         if let Some(element) = doubled(all).next() {
@@ -108,8 +108,8 @@ fn judge(whole: &Whole<'_>, part: &Part<Set>, findings: &mut Findings) -> Result
                     "process {who}'s read lacks {}, though it has that of {}, which began after {} had \
                      returned",
                     name(*element),
-                    deed(call(later)),
-                    deed(call(*earlier))
+                    describe_call(call(later)),
+                    describe_call(call(*earlier))
                 );
                 example(&[*earlier, later, at], reason)
             });

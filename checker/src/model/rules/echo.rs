@@ -1,28 +1,30 @@
 //! Maelstrom's echo workload: each response must equal its request. Its responses are whole messages with the text
 //! under `echo`.
 
-use super::{Example, Findings, RuleReport, Source, Stop, Whole};
-use crate::model::lower::{BadCall, answer, no_such};
+use super::{Example, Findings, RuleInput, RuleReport, Source, Stop};
+use crate::model::lower::{BadCall, no_such, ok_result};
 use crate::model::why::value;
 
-pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["echoed"], &["changed"]);
-    whole.calls.each(|at, call| {
-        whole.budget.spend(0)?;
+    input.calls.each(|at, call| {
+        input.budget.spend(0)?;
         if &*call.f != "echo" {
             return Err(BadCall::of(at, call, no_such("echo", call, "echo")).into());
         }
-        let Some(answer) = answer(call) else { return Ok(()) };
-        let echo = answer.get("echo").unwrap_or(answer);
+        let Some(result) = ok_result(call) else {
+            return Ok(());
+        };
+        let echo = result.get("echo").unwrap_or(result);
         // What was sent may be such a message itself.
-        if *answer == call.argument || *echo == call.argument {
+        if *result == call.argument || *echo == call.argument {
             findings.count("echoed", 1);
             return Ok(());
         }
         if call.argument.get("echo") == Some(echo) {
-            findings.doubt(|| {
-                let (who, sent, answer) = (&call.process, value(&call.argument), value(answer));
-                format!("process {who} sent {sent} and received {answer}: only `echo` matches")
+            findings.inconclusive(|| {
+                let (who, sent, result) = (&call.process, value(&call.argument), value(result));
+                format!("process {who} sent {sent} and received {result}: only `echo` matches")
             });
             return Ok(());
         }

@@ -46,7 +46,7 @@ pub(in crate::model) struct Findings {
     figures: Vec<(&'static str, u64)>,
     /// The worst first.
     kinds: Vec<(&'static str, u64, Option<Example>)>,
-    doubt: Option<String>,
+    inconclusive: Option<String>,
     warnings: Vec<String>,
 }
 
@@ -56,7 +56,7 @@ impl Findings {
         Self {
             figures: figures.iter().map(|name| (*name, 0)).collect(),
             kinds: kinds.iter().map(|name| (*name, 0, None)).collect(),
-            doubt: None,
+            inconclusive: None,
             warnings: Vec::new(),
         }
     }
@@ -89,8 +89,8 @@ impl Findings {
     }
 
     /// Makes the verdict unknown unless there is a violation. The first reason is reported.
-    pub(in crate::model) fn doubt(&mut self, why: impl FnOnce() -> String) {
-        self.doubt.get_or_insert_with(why);
+    pub(in crate::model) fn inconclusive(&mut self, why: impl FnOnce() -> String) {
+        self.inconclusive.get_or_insert_with(why);
     }
 
     /// Adds a caveat to a valid verdict.
@@ -113,7 +113,7 @@ impl Findings {
             .kinds
             .into_iter()
             .find_map(|(kind, _, example)| Some((kind, example?)));
-        let verdict = match (worst, self.doubt) {
+        let verdict = match (worst, self.inconclusive) {
             (Some((kind, example)), _) => {
                 let all = match is_one {
                     true => String::new(),

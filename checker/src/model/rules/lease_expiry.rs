@@ -12,10 +12,10 @@
 use std::collections::BTreeMap;
 
 use super::table::Objects;
-use super::{Example, Findings, RuleReport, Source, Stop, UNSORTED, Whole};
+use super::{Example, Findings, RuleInput, RuleReport, Source, Stop, UNSORTED};
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
-use crate::model::lower::{BadCall, answer, no_such, wrong_value};
+use crate::model::lower::{BadCall, no_such, ok_result, wrong_value};
 
 const NS_PER_MS: u64 = 1_000_000;
 /// The clock of a server on another machine may be faster than the client's by one part in this many.
@@ -36,18 +36,18 @@ const EARLY_UNCHECKED: &str = "early expiry was not checked, because the duratio
 const OVERDUE: &str =
     "a lease was held long after its TTL, but the leader may have been unavailable meanwhile";
 
-pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(
         &["granted", "renewed", "expired"],
         &["early-expiry", "revived-lease", "late-expiry", "unexpected-lease"],
     );
-    let (calls, mut leases, mut updates) = (whole.calls, Leases::default(), 0);
-    leases.shift_ns = whole.marks.shift_ns();
+    let (calls, mut leases, mut updates) = (input.calls, Leases::default(), 0);
+    leases.shift_ns = input.marks.shift_ns();
     calls.each(|at, call| {
         let recorded = leases.record(at, call, &mut findings);
         recorded.map_err(|why| BadCall::of(at, call, why))?;
         updates += usize::from(&*call.f != "read");
-        Ok(whole.budget.spend(updates * BYTES_PER_UPDATE)?)
+        Ok(input.budget.spend(updates * BYTES_PER_UPDATE)?)
     })?;
     let (mut is_any_held, mut is_any_expired) = (false, false);
     calls.each(|at, call| {
@@ -60,14 +60,14 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
             Some(false) => is_any_expired |= leases.check_absent(calls, at, call, &mut findings),
             None => {}
         }
-        Ok(whole.budget.spend(0)?)
+        Ok(input.budget.spend(0)?)
     })?;
     if !calls.has_times() {
-        findings.doubt(|| {
+        findings.inconclusive(|| {
             "leases cannot be checked without timestamps; record `:time` in nanoseconds".to_owned()
         });
     } else if !is_any_held || !is_any_expired {
-        findings.doubt(|| {
+        findings.inconclusive(|| {
             "the history needs a read of a held lease and one of an expired lease; run for longer".to_owned()
         });
     }
@@ -81,10 +81,10 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
 
 /// The result of a successful `renew` or `read`.
 fn is_held(call: &Call) -> Result<Option<bool>, String> {
-    match answer(call) {
+    match ok_result(call) {
         None => Ok(None),
         Some(Datum::Bool(is_held)) => Ok(Some(*is_held)),
-        Some(answer) if is_untimed(answer) && &*call.f == "renew" => Ok(Some(true)),
+        Some(result) if is_untimed(result) && &*call.f == "renew" => Ok(Some(true)),
         Some(other) => Err(wrong_value(call, "true or false", other)),
     }
 }
@@ -98,12 +98,12 @@ fn duration_ns(ms: &Datum) -> Option<u64> {
 }
 
 /// A time, and the call that began or ended then.
-type Moment = (u64, u32);
+type Timestamp = (u64, u32);
 
 /// A grant that may have taken effect.
 #[derive(Clone, Copy)]
 struct Grant {
-    start: Moment,
+    start: Timestamp,
     /// The requested TTL, unless skewed clocks make it meaningless.
     requested_ns: Option<u64>,
     /// The TTL that the server chose, if it responded.
@@ -119,10 +119,10 @@ struct Lease {
     /// Whether a grant repeats an indeterminate one. That may take effect at any time, so a call may concern either lease.
     is_ambiguous: bool,
     /// The earliest end and the latest start of the calls that show it held.
-    first_held: Option<Moment>,
-    last_held: Option<Moment>,
+    first_held: Option<Timestamp>,
+    last_held: Option<Timestamp>,
     /// The latest time at which its TTL certainly began or began again.
-    started: Option<Moment>,
+    started: Option<Timestamp>,
     /// For the grant and each successful renewal: its start, and the latest end so far.
     extensions: Vec<(u64, u64)>,
     /// The start of each indeterminate renewal.
@@ -133,7 +133,7 @@ struct Lease {
 }
 
 impl Lease {
-    fn note_held(&mut self, start: Moment, end_ns: u64) {
+    fn note_held(&mut self, start: Timestamp, end_ns: u64) {
         self.first_held = self.first_held.into_iter().chain([(end_ns, start.1)]).min();
         self.last_held = self.last_held.max(Some(start));
     }
@@ -213,7 +213,7 @@ impl Leases {
             lease.indeterminate_ns.push(call.invoked_ns);
         } else if &*call.f == "renew" && call.outcome == Outcome::Ok {
             lease.extend(call.invoked_ns, end_ns);
-            if answer(call) == Some(&Datum::Bool(true)) {
+            if ok_result(call) == Some(&Datum::Bool(true)) {
                 findings.count("renewed", 1);
                 lease.started = Some(start);
             }
@@ -226,20 +226,20 @@ impl Leases {
         if lease.grant.is_some_and(|grant| grant.granted_ns.is_some()) {
             return Err("this lease was already granted; give each `grant` its own `:key`".to_owned());
         }
-        let granted_ns = answer(call).map(|answer| {
-            duration_ns(answer.get("ttl").unwrap_or(answer))
-                .ok_or_else(|| wrong_value(call, "milliseconds or {:ttl ms :term n}", answer))
+        let granted_ns = ok_result(call).map(|result| {
+            duration_ns(result.get("ttl").unwrap_or(result))
+                .ok_or_else(|| wrong_value(call, "milliseconds or {:ttl ms :term n}", result))
         });
         let (requested_ns, granted_ns) = (duration_ns(&call.argument), granted_ns.transpose()?);
         if lease.grant.is_some() {
             lease.is_ambiguous = true;
-            findings.doubt(|| {
+            findings.inconclusive(|| {
                 "a lease was granted again after an indeterminate grant; give each `grant` its own `:key`"
                     .to_owned()
             });
         }
-        let least_ns = answer(call)
-            .and_then(|answer| duration_ns(answer.get("least-ttl")?))
+        let least_ns = ok_result(call)
+            .and_then(|result| duration_ns(result.get("least-ttl")?))
             .or(granted_ns);
         lease.grant = Some(Grant {
             start,
@@ -248,7 +248,7 @@ impl Leases {
             least_ns,
         });
         lease.started = lease.started.max(Some(start));
-        let Some(answer) = answer(call) else {
+        let Some(result) = ok_result(call) else {
             return Ok(());
         };
         lease.note_held(start, end_ns);
@@ -259,7 +259,7 @@ impl Leases {
         if requested_ns.is_none() {
             findings.warn(EARLY_UNCHECKED);
         }
-        let term = self.terms.entry(answer.get("term").and_then(Datum::as_int));
+        let term = self.terms.entry(result.get("term").and_then(Datum::as_int));
         let term = term.or_insert(Term {
             established_ns: end_ns,
             grants: Vec::new(),
@@ -296,7 +296,7 @@ impl Leases {
         // A renewal that began after this call revived the lease.
         let is_early = (started_ns..due_ns).contains(&end_ns);
         if is_early && due_ns - end_ns <= self.shift_ns {
-            findings.doubt(|| UNSORTED.to_owned());
+            findings.inconclusive(|| UNSORTED.to_owned());
         }
         if is_early && due_ns - end_ns > self.shift_ns {
             findings.found("early-expiry", || {
@@ -363,7 +363,7 @@ impl Leases {
         };
         if is_late(0) {
             if !is_late(self.shift_ns) {
-                return findings.doubt(|| UNSORTED.to_owned());
+                return findings.inconclusive(|| UNSORTED.to_owned());
             }
             return findings.found("late-expiry", || {
                 let limit_ms = limit_ns / NS_PER_MS;
@@ -383,7 +383,7 @@ impl Leases {
         let is_in_one_term = self.terms.values().all(|term| term.established_ns <= extended_ns);
         let never_expired = is_in_one_term && lease.last_absent_ns < Some(call.invoked_ns);
         match never_expired || self.terms.values().any(is_outlived) {
-            true => findings.doubt(|| {
+            true => findings.inconclusive(|| {
                 format!("{}, but too few grants show that one leader was available; grant leases more often, and read each until it expires", fact())
             }),
             false => findings.warn(OVERDUE),

@@ -14,10 +14,10 @@ use rustc_hash::FxHashMap;
 
 use super::growing::{Given, Growing};
 use super::table::Objects;
-use super::{Example, Findings, RuleReport, Source, Stop, UNSORTED, Whole};
+use super::{Example, Findings, RuleInput, RuleReport, Source, Stop, UNSORTED};
 use crate::call::{Call, Datum, Process};
 use crate::history::Outcome;
-use crate::model::lower::{BadCall, answer, int, may_have_happened, no_such};
+use crate::model::lower::{BadCall, int, may_have_happened, no_such, ok_result};
 
 /// The number of operations on one lock in a part.
 const PART_OPS: usize = if cfg!(test) { 2 } else { 1024 };
@@ -37,7 +37,7 @@ enum Op {
 
 /// `held` is the last token of the call's process, which a release without a token refers to.
 fn op(at: u32, call: &Call, held: Option<i64>) -> Result<Option<Op>, BadCall> {
-    let op = match (&*call.f, answer(call)) {
+    let op = match (&*call.f, ok_result(call)) {
         ("acquire", Some(token)) => int(call, token).map(|token| Some(Op::Acquire(token))),
         ("write", Some(_)) => int(call, &call.argument).map(|value| Some(Op::Write(value))),
         // A register has no value before its first increment.
@@ -50,22 +50,22 @@ fn op(at: u32, call: &Call, held: Option<i64>) -> Result<Option<Op>, BadCall> {
     op.map_err(|why| BadCall::of(at, call, why))
 }
 
-pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(
         &["acquired", "written"],
         &["lost-update", "repeated-token", "token-went-back", "held-twice"],
     );
-    let (calls, mut locks, mut entries) = (whole.calls, Objects::<Lock>::default(), 0);
+    let (calls, mut locks, mut entries) = (input.calls, Objects::<Lock>::default(), 0);
     calls.each(|at, call| {
         let floors = &mut locks.entry(&call.key).floors;
         if let Some(op) = op(at, call, floors.tokens.get(&call.process).copied())? {
             floors.note(&call.process, &op);
         }
-        Ok(whole.budget.spend(0)?)
+        Ok(input.budget.spend(0)?)
     })?;
     for (_, lock) in &mut locks.list {
         lock.floors.finish();
-        lock.shift_ns = whole.marks.shift_ns();
+        lock.shift_ns = input.marks.shift_ns();
     }
     calls.each(|at, call| {
         let lock = locks.entry(&call.key);
@@ -85,12 +85,12 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
             lock.note(calls, (at, call), &op, &mut findings);
         }
         entries += lock.entries();
-        Ok(whole.budget.spend(entries * BYTES_PER_ENTRY)?)
+        Ok(input.budget.spend(entries * BYTES_PER_ENTRY)?)
     })?;
     for (key, lock) in &mut locks.list {
         lock.check_holders(calls, key.as_ref(), None, &mut findings);
         if let Some((value, _)) = lock.unwritten {
-            findings.doubt(|| {
+            findings.inconclusive(|| {
                 format!(
                     "a read returned {value}, which no op had written; record every write of the guarded register"
                 )
@@ -187,7 +187,7 @@ impl Lock {
             Op::Acquire(token) => self.acquire(calls, at, call, token, findings),
             Op::Release(token) => {
                 let end_ns = call.end_ns().unwrap_or(u64::MAX);
-                let is_refused = answer(call) == Some(&Datum::Bool(false));
+                let is_refused = ok_result(call) == Some(&Datum::Bool(false));
                 self.releases
                     .insert((token, at), (call.invoked_ns, end_ns, is_refused));
             }
@@ -312,14 +312,14 @@ impl Lock {
                     true => findings.found("held-twice", || {
                         Example::new([holder, at], fact() + " with an unexpired lease").on(key)
                     }),
-                    false => findings.doubt(|| {
+                    false => findings.inconclusive(|| {
                         fact() + ", and without timestamps its lease cannot be checked; record `:time` in nanoseconds"
                     }),
                 }
             } else if end_ns < self.apparently_held_ns {
-                findings.doubt(|| UNSORTED.to_owned());
+                findings.inconclusive(|| UNSORTED.to_owned());
             } else if end_ns < self.possibly_held_ns {
-                findings.doubt(|| {
+                findings.inconclusive(|| {
                     format!(
                         "{} was granted the lock after a release that returned false; record a release that had no \
                          effect as `:fail`, and any other with its token",

@@ -9,19 +9,19 @@ use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
 use rustc_hash::FxHashMap;
 
-use super::{Example, Findings, RuleReport, Stop, Whole};
+use super::{Example, Findings, RuleInput, RuleReport, Stop};
 use crate::model::lower::{BadCall, Named, Part};
 use crate::model::multi_register::{MultiRegister, Step};
-use crate::model::why::{deed, value};
+use crate::model::why::{describe_call, value};
 use crate::sort::SortByInts;
 
 const KINDS: [&str; 3] = ["long-fork", "unrepeatable", "unexpected"];
 
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["writes", "reads"], &KINDS);
-    let parts = MultiRegister::parts(whole.calls)?;
+    let parts = MultiRegister::parts(input.calls)?;
     for part in &parts {
-        judge(whole, part, &mut findings)?;
+        check_part(input, part, &mut findings)?;
     }
     let mut steps = (parts.iter().flat_map(|part| &part.ops)).flat_map(|op| op.op.iter());
     if !steps.any(|step| matches!(*step, Step::Read(_, seen) if seen != 0)) {
@@ -33,14 +33,18 @@ pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
 /// The memory per edge, including the cycle search.
 const BYTES_PER_EDGE: usize = 64;
 
-fn judge(whole: &Whole<'_>, part: &Part<MultiRegister>, findings: &mut Findings) -> Result<(), Stop> {
-    let call = |at: usize| &whole.calls.calls[part.calls[at] as usize];
+fn check_part(
+    input: &RuleInput<'_>,
+    part: &Part<MultiRegister>,
+    findings: &mut Findings,
+) -> Result<(), Stop> {
+    let call = |at: usize| &input.calls.calls[part.calls[at] as usize];
     let name = |key: u32| value(part.model.key(key));
     let example = |calls: &[usize], reason: String| Example {
         object: part.label.clone(),
         ..Example::new(calls.iter().map(|at| part.calls[*at]).collect::<Vec<_>>(), reason)
     };
-    let Some(written) = written(whole, part, findings)? else {
+    let Some(written) = written(input, part, findings)? else {
         return Ok(());
     };
     // Each read is a node by its position, and each key after all of these.
@@ -55,7 +59,7 @@ fn judge(whole: &Whole<'_>, part: &Part<MultiRegister>, findings: &mut Findings)
         let Some(end) = op.end_ns.filter(|_| !reads.is_empty()) else {
             continue;
         };
-        whole
+        input
             .budget
             .spend_steps(reads.len(), edges.len() * BYTES_PER_EDGE)?;
         findings.count("reads", 1);
@@ -92,27 +96,27 @@ fn judge(whole: &Whole<'_>, part: &Part<MultiRegister>, findings: &mut Findings)
             }
         }
     }
-    whole
+    input
         .budget
         .spend_steps(edges.len(), edges.len() * BYTES_PER_EDGE)?;
     let graph = DiGraph::<(), ()>::from_edges(edges);
-    let mut knots = kosaraju_scc(&graph);
-    knots.retain(|knot| knot.len() > 1);
-    knots.iter_mut().for_each(|knot| knot.sort());
-    knots.sort();
-    for knot in &knots {
+    let mut sccs = kosaraju_scc(&graph);
+    sccs.retain(|scc| scc.len() > 1);
+    sccs.iter_mut().for_each(|scc| scc.sort());
+    sccs.sort();
+    for scc in &sccs {
         findings.found("long-fork", || {
-            let cycle = cycle(&graph, knot, part.ops.len());
+            let cycle = cycle(&graph, scc, part.ops.len());
             // Each read missed what the next one saw.
             let saw = |at: usize| name(cycle[(at + cycle.len() - 1) % cycle.len()].1);
-            let told = cycle.iter().enumerate().map(|(at, (read, missed))| {
+            let described = cycle.iter().enumerate().map(|(at, (read, missed))| {
                 let saw_write = if at == 0 { "saw the write" } else { "the write" };
                 let (who, key, missed) = (&call(*read).process, saw(at), name(*missed));
                 format!("process {who} {saw_write} to {key} but not to {missed}")
             });
-            let told: Vec<String> = told.collect();
+            let described: Vec<String> = described.collect();
             let reads: Vec<usize> = cycle.iter().map(|(read, _)| *read).collect();
-            example(&reads, told.join(", "))
+            example(&reads, described.join(", "))
         });
     }
     Ok(())
@@ -123,25 +127,25 @@ type Written = FxHashMap<u32, (u32, u64)>;
 
 /// The writes, or `None` if reads do not identify them.
 fn written(
-    whole: &Whole<'_>,
+    input: &RuleInput<'_>,
     part: &Part<MultiRegister>,
     findings: &mut Findings,
 ) -> Result<Option<Written>, Stop> {
-    let call = |at: usize| &whole.calls.calls[part.calls[at] as usize];
+    let call = |at: usize| &input.calls.calls[part.calls[at] as usize];
     let mut written = Written::default();
     for (at, op) in part.ops.iter().enumerate() {
-        whole.budget.spend(written.len() * 32)?;
+        input.budget.spend(written.len() * 32)?;
         match op.op[..] {
             [Step::Write(key, new)] => {
                 findings.count("writes", 1);
-                let (of, who) = (value(part.model.key(key)), deed(call(at)));
+                let (of, who) = (value(part.model.key(key)), describe_call(call(at)));
                 if new == 0 {
-                    findings.doubt(|| format!("{who} wrote the initial value of {of}, so reads cannot show whether they saw the \
+                    findings.inconclusive(|| format!("{who} wrote the initial value of {of}, so reads cannot show whether they saw the \
                          write"));
                     return Ok(None);
                 }
                 if written.insert(key, (new, op.start_ns)).is_some() {
-                    findings.doubt(|| {
+                    findings.inconclusive(|| {
                         format!(
                             "{who} is not the first write to {of}: forks can be detected only if each key \
                              is written once"
@@ -166,11 +170,11 @@ const STARTS_MAX: usize = 64;
 
 /// The reads of a cycle in a strongly connected component, each with the key whose write it missed and the next one
 /// saw. The first `reads` nodes are reads, and the others keys.
-fn cycle(graph: &DiGraph<(), ()>, knot: &[NodeIndex], reads: usize) -> Vec<(usize, u32)> {
-    let starts = knot.iter().filter(|node| node.index() < reads).take(STARTS_MAX);
+fn cycle(graph: &DiGraph<(), ()>, scc: &[NodeIndex], reads: usize) -> Vec<(usize, u32)> {
+    let starts = scc.iter().filter(|node| node.index() < reads).take(STARTS_MAX);
     let mut best: Vec<NodeIndex> = Vec::new();
     for start in starts {
-        let found = around(graph, knot, *start);
+        let found = around(graph, scc, *start);
         if best.is_empty() || found.len() < best.len() {
             best = found;
         }
@@ -184,7 +188,7 @@ fn cycle(graph: &DiGraph<(), ()>, knot: &[NodeIndex], reads: usize) -> Vec<(usiz
 }
 
 /// The shortest cycle through a node of a strongly connected component, by breadth-first search.
-fn around(graph: &DiGraph<(), ()>, knot: &[NodeIndex], start: NodeIndex) -> Vec<NodeIndex> {
+fn around(graph: &DiGraph<(), ()>, scc: &[NodeIndex], start: NodeIndex) -> Vec<NodeIndex> {
     let mut from: FxHashMap<NodeIndex, NodeIndex> = FxHashMap::default();
     let mut open = VecDeque::from([start]);
     while let Some(node) = open.pop_front() {
@@ -197,7 +201,7 @@ fn around(graph: &DiGraph<(), ()>, knot: &[NodeIndex], start: NodeIndex) -> Vec<
                 way.reverse();
                 return way;
             }
-            if !from.contains_key(&next) && knot.binary_search(&next).is_ok() {
+            if !from.contains_key(&next) && scc.binary_search(&next).is_ok() {
                 from.insert(next, node);
                 open.push_back(next);
             }

@@ -93,7 +93,7 @@ pub struct Violation {
 }
 
 /// The input of a rule and its budget.
-pub(super) struct Whole<'a, S = Calls> {
+pub(super) struct RuleInput<'a, S = Calls> {
     pub(super) calls: &'a S,
     pub(super) marks: &'a Marks,
     pub(super) budget: Budget,
@@ -114,13 +114,13 @@ impl From<BadCall> for Stop {
 }
 
 impl From<Spent> for Stop {
-    fn from(spent: Spent) -> Self {
-        Self::Spent(spent)
+    fn from(exceeded: Spent) -> Self {
+        Self::Spent(exceeded)
     }
 }
 
 /// A rule.
-pub(super) type Rule<S = Calls> = fn(&Whole<'_, S>) -> Result<RuleReport, Stop>;
+pub(super) type Rule<S = Calls> = fn(&RuleInput<'_, S>) -> Result<RuleReport, Stop>;
 
 /// The rule of `model`, if it accepts any source.
 pub(super) fn in_passes<S: Source>(model: BuiltIn) -> Option<Rule<S>> {
@@ -200,7 +200,7 @@ pub fn check_sessions(calls: &Calls, model: Consistency, options: &Options) -> R
     run(
         calls,
         &Marks::default(),
-        &|whole| sessions::check(whole, model),
+        &|input| sessions::check(input, model),
         options,
     )
 }
@@ -211,7 +211,7 @@ pub fn check_sessions(calls: &Calls, model: Consistency, options: &Options) -> R
 /// # Errors
 /// If a call is not a register operation.
 pub fn check_sequential(calls: &Calls, options: &Options) -> Result<RuleReport, BadCall> {
-    let rule = |whole: &Whole<'_>| interleaving::check(whole, options.shrink_time_limit);
+    let rule = |input: &RuleInput<'_>| interleaving::check(input, options.shrink_time_limit);
     run(calls, &Marks::default(), &rule, options)
 }
 
@@ -234,16 +234,16 @@ fn no_rule(model: BuiltIn, what: &str) -> BadCall {
 fn run(
     calls: &Calls,
     marks: &Marks,
-    rule: &dyn Fn(&Whole<'_>) -> Result<RuleReport, Stop>,
+    rule: &dyn Fn(&RuleInput<'_>) -> Result<RuleReport, Stop>,
     options: &Options,
 ) -> Result<RuleReport, BadCall> {
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
-    let whole = Whole {
+    let input = RuleInput {
         calls,
         marks,
         budget: Budget::new(deadline, options.memory_limit_bytes),
     };
-    conclude(rule(&whole), calls.calls.is_empty())
+    conclude(rule(&input), calls.calls.is_empty())
 }
 
 /// The report for the result of a rule. An empty history and a rule that did not finish have no verdict.
@@ -255,7 +255,7 @@ pub(super) fn conclude(result: Result<RuleReport, Stop>, is_empty: bool) -> Resu
         }
         Ok(report) => return Ok(report),
         Err(Stop::Bad(bad)) => return Err(bad),
-        Err(Stop::Spent(spent)) => format!("{spent} before there was a verdict"),
+        Err(Stop::Spent(exceeded)) => format!("{exceeded} before there was a verdict"),
         Err(Stop::Unreadable) => "the history could not be read".to_owned(),
     };
     Ok(RuleReport {
@@ -274,7 +274,7 @@ pub(super) fn as_calls(report: RuleReport) -> CallReport {
         RuleVerdict::Valid => CallVerdict::Valid(Vec::new()),
         RuleVerdict::Invalid(violation) => CallVerdict::Invalid(Box::new(violation.counterexample)),
         RuleVerdict::Unknown(_) => CallVerdict::Unknown(Undecided {
-            spent: Spent::Untold,
+            exceeded: Spent::Inconclusive,
             objects,
             of: objects,
             furthest: None,

@@ -2,17 +2,17 @@
 //! looks them up in reverse order and returns `[k [results]]`. Once it has found one subkey, it must find all remaining
 //! ones.
 
-use super::{Example, Findings, RuleReport, Stop, Whole};
+use super::{Example, Findings, RuleInput, RuleReport, Stop};
 use crate::call::Datum;
-use crate::model::lower::{BadCall, answer, no_such, wrong_value};
+use crate::model::lower::{BadCall, no_such, ok_result, wrong_value};
 use crate::model::why::value;
 
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["complete", "partial", "empty"], &["reversed"]);
     let (mut has_reads, mut has_subkeys) = (false, false);
-    for (at, call) in (0..).zip(&whole.calls.calls) {
-        whole.budget.spend(0)?;
-        let response = match (&*call.f, answer(call)) {
+    for (at, call) in (0..).zip(&input.calls.calls) {
+        input.budget.spend(0)?;
+        let response = match (&*call.f, ok_result(call)) {
             ("read", Some(response)) => response,
             ("read" | "write", _) => continue,
             _ => return Err(BadCall::of(at, call, no_such("sequential", call, "write and read")).into()),

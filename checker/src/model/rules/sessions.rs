@@ -11,14 +11,14 @@ use std::ops::ControlFlow;
 
 use rustc_hash::FxHashMap;
 
-use super::{Example, Findings, RuleReport, RuleVerdict, Stop, Whole};
+use super::{Example, Findings, RuleInput, RuleReport, RuleVerdict, Stop};
 use crate::call::{Call, Datum};
 use crate::consistency::Consistency;
 use crate::consistency::causality::{self, Event};
 use crate::model::TimedOp;
 use crate::model::lower::Named;
 use crate::model::register::{Op, Register};
-use crate::model::why::deed;
+use crate::model::why::describe_call;
 
 const KINDS: [&str; 4] = [
     "phantom-value",
@@ -41,7 +41,7 @@ struct Edge {
 /// The effect of a call. A write is identified by its call, and the initial value of a key by a number after the last
 /// call.
 #[derive(Clone, Copy, Default)]
-struct Did {
+struct Access {
     key: usize,
     saw: Option<usize>,
     writes: bool,
@@ -49,10 +49,10 @@ struct Did {
     took_effect: bool,
 }
 
-pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport, Stop> {
+pub(super) fn check(input: &RuleInput<'_>, model: Consistency) -> Result<RuleReport, Stop> {
     use Consistency as C;
     let mut report = check_all(
-        whole,
+        input,
         &|guarantee| model.implies(guarantee),
         model.implies(C::Session),
     )?;
@@ -65,7 +65,7 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
     let has = |guarantee| guarantee == model || assumed.contains(&guarantee);
     if report.verdict == RuleVerdict::Valid
         && let RuleVerdict::Invalid(found) =
-            check_all(whole, &has, assumed.contains(&C::MonotonicReads))?.verdict
+            check_all(input, &has, assumed.contains(&C::MonotonicReads))?.verdict
     {
         report.verdict = RuleVerdict::Unknown(format!(
             "reads without versions cannot refute `{model}` by itself, but they violate `session`: {}; report \
@@ -78,27 +78,35 @@ pub(super) fn check(whole: &Whole<'_>, model: Consistency) -> Result<RuleReport,
 
 /// Checks the guarantees that `has` selects. `across_keys` needs monotonic reads and writes among them.
 fn check_all(
-    whole: &Whole<'_>,
+    input: &RuleInput<'_>,
     has: &dyn Fn(Consistency) -> bool,
     across_keys: bool,
 ) -> Result<RuleReport, Stop> {
-    let (calls, parts) = (&whole.calls.calls, Register::parts(whole.calls)?);
+    let (calls, parts) = (&input.calls.calls, Register::parts(input.calls)?);
     let mut findings = Findings::new(&["ok"], &KINDS);
-    let mut did = vec![Did::default(); calls.len()];
+    let mut accesses = vec![Access::default(); calls.len()];
     for (key, part) in parts.iter().enumerate() {
-        whole.budget.spend_steps(part.ops.len(), 0)?;
-        identify(whole, key, &part.ops, &part.calls, &mut did, &mut findings);
+        input.budget.spend_steps(part.ops.len(), 0)?;
+        identify(input, key, &part.ops, &part.calls, &mut accesses, &mut findings);
     }
-    findings.count("ok", did.iter().filter(|did| did.has_returned).count() as u64);
-    let mut order = Order::new(&did, parts.len());
-    for (cas, write) in (0..did.len())
-        .filter_map(|at| Some((at, did[at].saw.filter(|_| did[at].writes && did[at].took_effect)?)))
-    {
+    findings.count(
+        "ok",
+        accesses.iter().filter(|accesses| accesses.has_returned).count() as u64,
+    );
+    let mut order = Order::new(&accesses, parts.len());
+    for (cas, write) in (0..accesses.len()).filter_map(|at| {
+        Some((
+            at,
+            accesses[at]
+                .saw
+                .filter(|_| accesses[at].writes && accesses[at].took_effect)?,
+        ))
+    }) {
         if let Some(other) = order.next[write].replace(cas) {
             let reason = format!(
                 "{} and {} both replaced a value that was written only once",
-                deed(&calls[other]),
-                deed(&calls[cas])
+                describe_call(&calls[other]),
+                describe_call(&calls[cas])
             );
             findings.found("double-cas", || Example::new([other as u32, cas as u32], reason));
             return Ok(findings.report(parts.len()));
@@ -116,7 +124,7 @@ fn check_all(
 
     for (at, (call, op)) in calls
         .iter()
-        .zip(&did)
+        .zip(&accesses)
         .enumerate()
         .filter(|(_, (_, op))| op.took_effect)
     {
@@ -160,7 +168,7 @@ fn check_all(
             }
             Some(seen) => {
                 let read_before = read
-                    .and_then(|read| Some((did[read].saw?, read)))
+                    .and_then(|read| Some((accesses[read].saw?, read)))
                     .filter(|_| has(Consistency::MonotonicReads));
                 let own = wrote
                     .iter()
@@ -185,7 +193,7 @@ fn check_all(
                 } else if wrote.contains(&seen) {
                     *wrote = vec![seen];
                 }
-                whole
+                input
                     .budget
                     .spend_steps(1 + wrote.len(), order.count * size_of::<Edge>())?;
                 since.extend(follows_reads.then_some((seen, at)));
@@ -195,20 +203,20 @@ fn check_all(
     }
     let (mut sorted, mut events) = (order.sort(), Vec::new());
     if across_keys && sorted.is_ok() {
-        events = dependencies(calls, &did, has);
-        order.link_dependencies(whole, &events)?;
+        events = dependencies(calls, &accesses, has);
+        order.link_dependencies(input, &events)?;
         sorted = order.sort();
     }
     match sorted {
         Ok(true) => {}
-        Ok(false) => findings.doubt(|| "found neither an order of the writes that keeps each cas after its write, nor a proof that none exists".to_owned()),
-        Err(cycle) => findings.found("session-order-violation", || explain(calls, &did, &events, &shorten(calls, &did, cycle))),
+        Ok(false) => findings.inconclusive(|| "found neither an order of the writes that keeps each cas after its write, nor a proof that none exists".to_owned()),
+        Err(cycle) => findings.found("session-order-violation", || explain(calls, &accesses, &events, &shorten(calls, &accesses, cycle))),
     }
     Ok(findings.report(parts.len()))
 }
 
 /// The dependencies among the calls under the guarantees that `has` selects.
-fn dependencies(calls: &[Call], did: &[Did], has: &dyn Fn(Consistency) -> bool) -> Vec<Event> {
+fn dependencies(calls: &[Call], accesses: &[Access], has: &dyn Fn(Consistency) -> bool) -> Vec<Event> {
     let (reads_own, follows_reads) = (
         has(Consistency::ReadYourWrites),
         has(Consistency::WritesFollowReads),
@@ -217,7 +225,7 @@ fn dependencies(calls: &[Call], did: &[Did], has: &dyn Fn(Consistency) -> bool) 
     let mut events = vec![Event::default(); calls.len()];
     for (at, (call, op)) in calls
         .iter()
-        .zip(did)
+        .zip(accesses)
         .enumerate()
         .filter(|(_, (_, op))| op.took_effect)
     {
@@ -242,12 +250,12 @@ fn dependencies(calls: &[Call], did: &[Did], has: &dyn Fn(Consistency) -> bool) 
 
 /// Begins a cycle at its latest call, and skips the steps between two writes of a process, or two of its reads of a key.
 /// Monotonic writes and reads are transitive.
-fn shorten(calls: &[Call], did: &[Did], mut cycle: Vec<(usize, Edge)>) -> Vec<Edge> {
+fn shorten(calls: &[Call], accesses: &[Access], mut cycle: Vec<(usize, Edge)>) -> Vec<Edge> {
     let latest = (0..cycle.len()).max_by_key(|at| cycle[*at].1.later);
     cycle.rotate_left(latest.unwrap_or(0));
     // An edge that was moved to the end of a chain of cas belongs to no sequence.
     let sequence = |(from, edge): (usize, Edge)| {
-        let (one, other) = (did.get(edge.earlier)?, &did[edge.later]);
+        let (one, other) = (accesses.get(edge.earlier)?, &accesses[edge.later]);
         let is_of_writes = one.writes && other.writes && (from, edge.to) == (edge.earlier, edge.later);
         let is_of_reads = !one.writes && !other.writes && (one.saw, other.saw) == (Some(from), Some(edge.to));
         (is_of_writes || is_of_reads).then_some((&calls[edge.later].process, is_of_reads.then_some(one.key)))
@@ -270,28 +278,36 @@ fn shorten(calls: &[Call], did: &[Did], mut cycle: Vec<(usize, Edge)>) -> Vec<Ed
     short
 }
 
-fn explain(calls: &[Call], did: &[Did], events: &[Event], cycle: &[Edge]) -> Example {
+fn explain(calls: &[Call], accesses: &[Access], events: &[Event], cycle: &[Edge]) -> Example {
     let (mut ops, mut steps) = (Vec::new(), Vec::new());
     for &Edge { earlier, later, .. } in cycle {
         let mut path = vec![earlier, later];
-        steps.push(if earlier == later && did[later].saw.is_some() {
-            format!("{} succeeded", deed(&calls[later]))
+        steps.push(if earlier == later && accesses[later].saw.is_some() {
+            format!("{} succeeded", describe_call(&calls[later]))
         } else if calls[earlier].process == calls[later].process {
-            format!("{} came before its {}", deed(&calls[earlier]), calls[later])
+            format!(
+                "{} came before its {}",
+                describe_call(&calls[earlier]),
+                calls[later]
+            )
         } else {
             path = Vec::from_iter(
                 causality::path(events, earlier as u32, later as u32)
                     .iter()
                     .map(|at| *at as usize),
             );
-            let between = Vec::from_iter(path[1..path.len() - 1].iter().map(|at| deed(&calls[*at])));
-            let (write, read) = (deed(&calls[earlier]), deed(&calls[later]));
+            let between = Vec::from_iter(
+                path[1..path.len() - 1]
+                    .iter()
+                    .map(|at| describe_call(&calls[*at])),
+            );
+            let (write, read) = (describe_call(&calls[earlier]), describe_call(&calls[later]));
             format!("{read} depends on {write} through {}", between.join(", then "))
         });
         let sources = path
             .iter()
-            .filter_map(|op| did[*op].saw)
-            .filter(|write| *write < did.len());
+            .filter_map(|op| accesses[*op].saw)
+            .filter(|write| *write < accesses.len());
         ops.extend(sources.chain(path.iter().copied()).map(|op| op as u32));
     }
     ops.sort_unstable();
@@ -312,14 +328,14 @@ fn explain(calls: &[Call], did: &[Did], events: &[Event], cycle: &[Edge]) -> Exa
 
 /// Finds the write that each op of a key observed, and the indeterminate ops that therefore took effect.
 fn identify(
-    whole: &Whole<'_>,
+    input: &RuleInput<'_>,
     key: usize,
     ops: &[TimedOp<Op>],
     calls: &[u32],
-    did: &mut [Did],
+    accesses: &mut [Access],
     findings: &mut Findings,
 ) {
-    let (initial, mut writers) = (did.len() + key, FxHashMap::<u32, Vec<usize>>::default());
+    let (initial, mut writers) = (accesses.len() + key, FxHashMap::<u32, Vec<usize>>::default());
     let mut open = Vec::new();
     for (at, op) in ops.iter().enumerate() {
         let has_returned = op.end_ns.is_some();
@@ -331,7 +347,7 @@ fn identify(
         writes
             .into_iter()
             .for_each(|value| writers.entry(value).or_default().push(at));
-        did[calls[at] as usize] = Did {
+        accesses[calls[at] as usize] = Access {
             key,
             saw: None,
             writes: writes.is_some(),
@@ -342,39 +358,45 @@ fn identify(
     }
     open.reverse();
     while let Some(at) = open.pop() {
-        let (number, call) = (calls[at], &whole.calls.calls[calls[at] as usize]);
+        let (number, call) = (calls[at], &input.calls.calls[calls[at] as usize]);
         let value = match ops[at].op {
             Op::Read(value) | Op::Cas { from: value, .. } => value,
             Op::Write(_) => continue,
             Op::NotHeld(_) => {
-                findings.doubt(|| "a failed cas does not report the value that it found".to_owned());
+                findings.inconclusive(|| "a failed cas does not report the value that it found".to_owned());
                 continue;
             }
         };
         match (value, writers.get(&value).map_or(&[][..], Vec::as_slice)) {
-            (0, []) => did[number as usize].saw = Some(initial),
+            (0, []) => accesses[number as usize].saw = Some(initial),
             (_, []) => findings.found("phantom-value", || {
-                Example::new([number], format!("{} saw a value that no op wrote", deed(call)))
+                Example::new(
+                    [number],
+                    format!("{} saw a value that no op wrote", describe_call(call)),
+                )
             }),
             (1.., [write, ..]) if ops[at].end_ns.is_some_and(|end| end < ops[*write].start_ns) => {
                 findings.found("future-read", || {
                     Example::new(
                         [calls[*write], number],
-                        format!("{} returned before the write of its value began", deed(call)),
+                        format!(
+                            "{} returned before the write of its value began",
+                            describe_call(call)
+                        ),
                     )
                 });
             }
             (1.., [write]) => {
-                did[number as usize].saw = Some(calls[*write] as usize);
+                accesses[number as usize].saw = Some(calls[*write] as usize);
                 open.extend(
-                    (!std::mem::replace(&mut did[calls[*write] as usize].took_effect, true))
+                    (!std::mem::replace(&mut accesses[calls[*write] as usize].took_effect, true))
                         .then_some(*write),
                 );
             }
-            _ => findings.doubt(|| {
+            _ => findings.inconclusive(|| {
                 format!(
                     "the value that {} saw was written more than once; write unique values",
-                    deed(call)
+                    describe_call(call)
                 )
             }),
         }
@@ -383,7 +405,7 @@ fn identify(
 
 /// The ordering constraints among the writes and the initial values.
 struct Order<'a> {
-    did: &'a [Did],
+    accesses: &'a [Access],
     edges: Vec<Vec<Edge>>,
     /// The cas that replaced each write, and the first and last write of its chain of cas.
     next: Vec<Option<usize>>,
@@ -393,10 +415,10 @@ struct Order<'a> {
 }
 
 impl<'a> Order<'a> {
-    fn new(did: &'a [Did], keys: usize) -> Self {
-        let nodes = did.len() + keys;
+    fn new(accesses: &'a [Access], keys: usize) -> Self {
+        let nodes = accesses.len() + keys;
         Self {
-            did,
+            accesses,
             edges: vec![Vec::new(); nodes],
             next: vec![None; nodes],
             ends: (0..nodes).map(|node| (node, node)).collect(),
@@ -406,17 +428,17 @@ impl<'a> Order<'a> {
     }
 
     fn key(&self, node: usize) -> usize {
-        self.did
+        self.accesses
             .get(node)
-            .map_or_else(|| node - self.did.len(), |did| did.key)
+            .map_or_else(|| node - self.accesses.len(), |accesses| accesses.key)
     }
 
     /// Links the chains of cas, and orders the chain of each initial value before all other chains of its key.
     fn chain(&mut self) {
         let is_first = |node: &usize| {
-            self.did
+            self.accesses
                 .get(*node)
-                .is_none_or(|did| did.writes && did.took_effect && did.saw.is_none())
+                .is_none_or(|accesses| accesses.writes && accesses.took_effect && accesses.saw.is_none())
         };
         let firsts: Vec<usize> = (0..self.next.len()).filter(is_first).collect();
         for first in &firsts {
@@ -437,9 +459,9 @@ impl<'a> Order<'a> {
                 later: cas,
             });
         }
-        for first in firsts.into_iter().filter(|first| *first < self.did.len()) {
+        for first in firsts.into_iter().filter(|first| *first < self.accesses.len()) {
             self.link(
-                self.did.len() + self.key(first),
+                self.accesses.len() + self.key(first),
                 Edge {
                     to: first,
                     earlier: usize::MAX,
@@ -462,20 +484,20 @@ impl<'a> Order<'a> {
     }
 
     /// Orders the write that each read saw after the other writes on which the read depends.
-    fn link_dependencies(&mut self, whole: &Whole<'_>, events: &[Event]) -> Result<(), Stop> {
+    fn link_dependencies(&mut self, input: &RuleInput<'_>, events: &[Event]) -> Result<(), Stop> {
         let spend = |steps, bytes| {
-            (whole.budget.spend_steps(steps, bytes).err())
+            (input.budget.spend_steps(steps, bytes).err())
                 .map_or(ControlFlow::Continue(()), ControlFlow::Break)
         };
         let link = |read: u32, write: u32| {
             let (earlier, later) = (write as usize, read as usize);
-            if let Some(to) = self.did[later].saw {
+            if let Some(to) = self.accesses[later].saw {
                 self.link(earlier, Edge { to, earlier, later });
             }
             spend(1, self.count * size_of::<Edge>())
         };
-        let spent = causality::each_required_write(events, |steps| spend(steps, 0), link).break_value();
-        spent.map_or(Ok(()), |spent| Err(spent.into()))
+        let exceeded = causality::each_required_write(events, |steps| spend(steps, 0), link).break_value();
+        exceeded.map_or(Ok(()), |exceeded| Err(exceeded.into()))
     }
 
     /// Returns whether an order was found that keeps the chains contiguous, or a cycle as the error: each node with its edge.
@@ -485,7 +507,11 @@ impl<'a> Order<'a> {
         let mut free: Vec<usize> = (0..waiting.len()).filter(|node| waiting[*node] == 0).collect();
         let (mut last, mut is_together) = (FxHashMap::default(), true);
         while let Some(node) = free.pop() {
-            if self.did.get(node).is_none_or(|did| did.writes && did.took_effect) {
+            if self
+                .accesses
+                .get(node)
+                .is_none_or(|accesses| accesses.writes && accesses.took_effect)
+            {
                 let before = last.insert(self.key(node), node);
                 is_together &= before
                     .and_then(|before| self.next[before])

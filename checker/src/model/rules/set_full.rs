@@ -7,11 +7,11 @@
 
 use rustc_hash::FxHashMap;
 
-use super::{Example, Findings, RuleReport, Stop, Whole};
+use super::{Example, Findings, RuleInput, RuleReport, Stop};
 use crate::call::Datum;
 use crate::model::lower::{BadCall, Named, Part};
 use crate::model::set::{Op, Set, doubled};
-use crate::model::why::{deed, value};
+use crate::model::why::{describe_call, value};
 use crate::sort::SortByInts;
 
 /// The names and percentiles of the stable latency: the time from when an element is known until it is no longer
@@ -23,39 +23,40 @@ const LATENCIES: [(&str, usize); 4] = [
     ("stable-latency-max-ms", 100),
 ];
 
-pub(in crate::model) fn check(whole: &Whole<'_>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_>) -> Result<RuleReport, Stop> {
     let mut figures = vec!["added", "stable", "stale", "never-read"];
     figures.extend(
         LATENCIES
             .iter()
-            .filter(|_| whole.calls.has_times)
+            .filter(|_| input.calls.has_times)
             .map(|(name, _)| *name),
     );
     let mut findings = Findings::new(&figures, &["lost", "unexpected", "duplicated"]);
     let is_other = |f: &str| matches!(f, "remove" | "contains");
-    if let Some((at, call)) = (0..).zip(&whole.calls.calls).find(|(_, call)| is_other(&call.f)) {
+    if let Some((at, call)) = (0..).zip(&input.calls.calls).find(|(_, call)| is_other(&call.f)) {
         let why = format!(
             "the model `set-full` has no `{}`, only add and read; use --model set",
             call.f
         );
         return Err(BadCall::of(at, call, why).into());
     }
-    let (parts, mut latencies_ns) = (Set::parts(whole.calls)?, Vec::new());
+    let (parts, mut latencies_ns) = (Set::parts(input.calls)?, Vec::new());
     for part in &parts {
         let stable = latencies_ns.len();
-        judge(whole, part, &mut findings, &mut latencies_ns)?;
+        check_part(input, part, &mut findings, &mut latencies_ns)?;
         if let Some(key) = &part.label
             && latencies_ns.len() == stable
             && (part.ops.iter()).any(|op| matches!(op.op, Op::Add(_)) && op.end_ns.is_some())
         {
-            findings
-                .doubt(|| format!("no element of key {key} became stable; read each set after adding to it"));
+            findings.inconclusive(|| {
+                format!("no element of key {key} became stable; read each set after adding to it")
+            });
         }
     }
     latencies_ns.sort_unstable();
     match latencies_ns.len() {
-        0 => findings.doubt(|| "no element became stable; read the set after adding to it".to_owned()),
-        count if whole.calls.has_times => {
+        0 => findings.inconclusive(|| "no element became stable; read the set after adding to it".to_owned()),
+        count if input.calls.has_times => {
             for (name, percent) in LATENCIES {
                 findings.count(
                     name,
@@ -75,13 +76,13 @@ struct Element {
     known: Option<(u64, usize)>,
 }
 
-fn judge(
-    whole: &Whole<'_>,
+fn check_part(
+    input: &RuleInput<'_>,
     part: &Part<Set>,
     findings: &mut Findings,
     latencies_ns: &mut Vec<u64>,
 ) -> Result<(), Stop> {
-    let call = |at: usize| &whole.calls.calls[part.calls[at] as usize];
+    let call = |at: usize| &input.calls.calls[part.calls[at] as usize];
     let example = |ops: &[usize], reason: String| Example {
         object: part.label.clone(),
         ..Example::new(ops.iter().map(|at| part.calls[*at]).collect::<Vec<_>>(), reason)
@@ -117,7 +118,7 @@ fn judge(
     let mut duplicated = std::collections::BTreeSet::new();
     let mut unexpected = std::collections::BTreeSet::new();
     for (at, all) in reads.iter().copied() {
-        whole.budget.spend_steps(1 + all.len(), 0)?;
+        input.budget.spend_steps(1 + all.len(), 0)?;
         for number in doubled(all).filter(|number| duplicated.insert(*number)) {
             findings.found("duplicated", || {
                 example(
@@ -148,7 +149,7 @@ fn judge(
     // Going backward from the last read, an element stays open only while the reads contain it. This bounds the work by
     // the size of the reads.
     for (turn, (at, all)) in reads.iter().rev().enumerate() {
-        whole.budget.spend_steps(1 + open.len(), 0)?;
+        input.budget.spend_steps(1 + open.len(), 0)?;
         for number in open.extract_if(.., |number| all.binary_search(number).is_err()) {
             let start_ns = part.ops[*at].start_ns;
             match (
@@ -160,7 +161,7 @@ fn judge(
                 (0, None) => findings.count("never-read", 1),
                 (0, Some((_, by))) => findings.found("lost", || {
                     let showed = match part.ops[by].op {
-                        Op::Add(_) => format!("{} had returned", deed(call(by))),
+                        Op::Add(_) => format!("{} had returned", describe_call(call(by))),
                         _ => format!("process {} had read it", who(by)),
                     };
                     let reason = format!(

@@ -8,9 +8,9 @@ use std::hash::BuildHasher;
 
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
-use super::{Example, Findings, RuleReport, Source, Stop, Whole};
+use super::{Example, Findings, RuleInput, RuleReport, Source, Stop};
 use crate::call::{Call, Datum};
-use crate::model::lower::{BadCall, answer, no_such};
+use crate::model::lower::{BadCall, no_such, ok_result};
 use crate::model::why::value;
 
 /// The maximum number of calls shown for one duplicate ID.
@@ -19,12 +19,12 @@ const SHOWN_MAX: usize = 8;
 /// The memory of an ID whose hash is not unique.
 const BYTES_PER_CANDIDATE: usize = 192;
 
-pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["generated"], &["duplicated"]);
     let mut hashes: Vec<u64> = Vec::new();
-    whole.calls.each(|at, call| {
+    input.calls.each(|at, call| {
         hashes.extend(id(at, call)?.map(|id| FxBuildHasher.hash_one(id)));
-        Ok(whole.budget.spend(size_of_val(&hashes[..]))?)
+        Ok(input.budget.spend(size_of_val(&hashes[..]))?)
     })?;
     findings.count("generated", hashes.len() as u64);
     hashes.sort_unstable();
@@ -34,13 +34,13 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
     // The number of occurrences of each candidate, and its first calls.
     let mut candidates: FxHashMap<Datum, (usize, Vec<u32>)> = FxHashMap::default();
     if !repeated.is_empty() {
-        whole.calls.each(|at, call| {
+        input.calls.each(|at, call| {
             if let Some(id) = id(at, call)?.filter(|id| repeated.contains(&FxBuildHasher.hash_one(id))) {
                 let (times, shown) = candidates.entry(id.clone()).or_default();
                 *times += 1;
                 shown.extend((*times <= SHOWN_MAX).then_some(at));
             }
-            Ok(whole.budget.spend(candidates.len() * BYTES_PER_CANDIDATE)?)
+            Ok(input.budget.spend(candidates.len() * BYTES_PER_CANDIDATE)?)
         })?;
     }
     candidates.retain(|_, (times, _)| *times > 1);
@@ -49,7 +49,7 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
         // Each ID counts once, regardless of how often it occurred.
         findings.found_many("duplicated", candidates.len() as u64, || {
             let who = |at: &u32| {
-                let call = whole.calls.call(*at);
+                let call = input.calls.call(*at);
                 let key = call.key.as_ref().map(|key| format!(" on key {}", value(key)));
                 format!("process {}{}", call.process, key.unwrap_or_default())
             };
@@ -70,7 +70,7 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
 
 /// The ID that a call returned, if any.
 fn id(at: u32, call: &Call) -> Result<Option<&Datum>, BadCall> {
-    let why = match (&*call.f, answer(call)) {
+    let why = match (&*call.f, ok_result(call)) {
         ("generate", Some(Datum::Nil)) => "`generate` returned no id".to_owned(),
         ("generate", id) => return Ok(id),
         _ => no_such("unique-ids", call, "generate"),

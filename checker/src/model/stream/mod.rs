@@ -15,7 +15,7 @@ use std::ops::ControlFlow;
 
 pub use windows::Window;
 
-use super::rules::{self, Source, Stop, Whole};
+use super::rules::{self, RuleInput, Source, Stop};
 use super::{BuiltIn, RuleReport, RuleVerdict};
 use crate::budget::Budget;
 use crate::call::{Call, Calls, Datum};
@@ -95,7 +95,7 @@ impl<'a> Selection<'a> {
             selection: self,
             state: RefCell::default(),
         };
-        let result = rule(&Whole {
+        let result = rule(&RuleInput {
             calls: &passes,
             marks: self.stream.marks(),
             budget: Budget::new(None, self.memory_limit_bytes),

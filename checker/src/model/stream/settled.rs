@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use crate::model::BuiltIn;
-use crate::model::lower::answer;
+use crate::model::lower::ok_result;
 use crate::model::rules::Table;
 use crate::model::set::{is_addition, is_read};
 
@@ -74,7 +74,7 @@ impl Settled {
         let undecided = match self {
             // Only their removal shows the order of concurrent insertions.
             Self::Queue(queue) if queue.is_fifo => {
-                let removes = |call: &Call| &*call.f == "dequeue" && answer(call) != Some(&Datum::Nil);
+                let removes = |call: &Call| &*call.f == "dequeue" && ok_result(call) != Some(&Datum::Nil);
                 let removed = prefix.iter().filter(|call| removes(call)).count();
                 let mut enqueues = (0..prefix.len()).filter(|at| &*prefix[*at].f == "enqueue");
                 enqueues.nth(removed.saturating_sub(queue.elements.len()))
@@ -108,7 +108,7 @@ impl Queue {
         // taken effect.
         let mut indeterminate = Vec::new();
         for (at, call) in calls {
-            match (&*call.f, answer(&call)) {
+            match (&*call.f, ok_result(&call)) {
                 ("enqueue", _) => {
                     self.inserted += u64::from(self.is_fifo);
                     self.elements

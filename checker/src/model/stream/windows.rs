@@ -16,7 +16,7 @@ use crate::call::{Call, Calls, Datum};
 use crate::codec::Entry;
 use crate::history::{Outcome, ReadError};
 use crate::linearizable::Options;
-use crate::model::lower::answer;
+use crate::model::lower::ok_result;
 use crate::model::set::is_read;
 use crate::model::{BuiltIn, CallVerdict, check_calls};
 
@@ -110,7 +110,7 @@ impl Selection<'_> {
 impl Window {
     /// Keeps the reads within the window's period, and the additions that they may or may not include.
     fn project_counter(&self, call: Call, initial: &mut i64) -> Option<Call> {
-        let end_ns = answer(&call).and(call.end_ns()).unwrap_or(u64::MAX);
+        let end_ns = ok_result(&call).and(call.end_ns()).unwrap_or(u64::MAX);
         if is_read(&call.f) {
             return (self.from_ns <= call.invoked_ns && end_ns <= self.until_ns).then_some(call);
         }
@@ -147,7 +147,7 @@ impl Window {
 
     /// A queue stays linearizable without all calls on some elements, and without dequeues that found it empty.
     fn project_queue(&self, at: u32, call: Call) -> Option<Call> {
-        let is_kept = match (&*call.f, answer(&call)) {
+        let is_kept = match (&*call.f, ok_result(&call)) {
             ("enqueue", _) => self.elements.contains(&call.argument),
             ("dequeue", Some(Datum::Nil)) => self.positions.contains(&at),
             ("dequeue", Some(element)) => self.elements.contains(element),
@@ -297,11 +297,11 @@ impl Windows {
             elements.extend(queue.elements().cloned());
         }
         for call in self.calls.values() {
-            let returned = answer(call)
+            let returned = ok_result(call)
                 .filter(|_| is_read(&call.f))
                 .and_then(Datum::as_sequence);
             elements.extend(returned.into_iter().flatten().cloned());
-            elements.extend(answer(call).filter(|_| returned.is_none()).cloned());
+            elements.extend(ok_result(call).filter(|_| returned.is_none()).cloned());
             elements.insert(call.argument.clone());
         }
         let successful = self.calls.values().filter(|call| call.outcome == Outcome::Ok);

@@ -1,12 +1,12 @@
 //! Changes to certificates, most of which make them wrong.
 
-use super::super::generate::{Choices, spoil};
+use super::super::generate::{Choices, corrupt};
 use crate::certificate::{Certificate, Counted, Cycle, Happened, Proof, Relation, Step};
 use crate::counterexample::Weakening;
 use crate::history::History;
 
 #[derive(Debug, Default)]
-pub(super) struct Tally {
+pub(super) struct Counts {
     valid: u64,
     cycles: u64,
     answers: u64,
@@ -15,7 +15,7 @@ pub(super) struct Tally {
     pub(super) refused: u64,
 }
 
-impl Tally {
+impl Counts {
     pub(super) fn count(&mut self, certificate: &Certificate) {
         *(match certificate {
             Certificate::Valid { .. } => &mut self.valid,
@@ -48,7 +48,7 @@ pub(super) fn change(
 ) -> (Certificate, History) {
     let (mut changed, mut other) = (certificate.clone(), history.clone());
     if choices.percent(25) {
-        spoil(choices, &mut other);
+        corrupt(choices, &mut other);
         return (changed, other);
     }
     let any = |choices: &mut Choices| {

@@ -3,10 +3,10 @@
 
 mod changes;
 
-use changes::{Tally, change, change_order, change_proof};
+use changes::{Counts, change, change_order, change_proof};
 
 use super::brute_force;
-use super::generate::{Choices, Shape, linearizable, spoil, wild};
+use super::generate::{Choices, Shape, arbitrary, corrupt, linearizable};
 use super::models::{brute, sample};
 use super::objects::all;
 use super::show;
@@ -25,10 +25,10 @@ fn history(choices: &mut Choices, seed: u64) -> History {
     let shape = Shape::any(choices);
     let mut history = match seed % 4 {
         0 => linearizable(choices, shape),
-        3 => wild(choices, shape),
+        3 => arbitrary(choices, shape),
         _ => {
             let mut history = linearizable(choices, shape);
-            spoil(choices, &mut history);
+            corrupt(choices, &mut history);
             history
         }
     };
@@ -55,7 +55,7 @@ fn holds(history: &History) -> bool {
 
 #[test]
 fn certificates_about_registers_are_accepted_unless_they_are_changed() {
-    let mut tally = Tally::default();
+    let mut counts = Counts::default();
     let total = cases(6_000);
     for seed in 0..total {
         let mut choices = Choices::new(seed + (1 << 45));
@@ -68,7 +68,7 @@ fn certificates_about_registers_are_accepted_unless_they_are_changed() {
         let is_valid = matches!(certificate, Certificate::Valid { .. });
         let expected = holds(&history);
         assert_eq!(is_valid, expected, "seed {seed}: {}", show(&history));
-        tally.count(&certificate);
+        counts.count(&certificate);
         let impossible = |c: &&Counterexample| matches!(c.proof, Some(Proof::ImpossibleAnswer { .. }));
         if let Some(found) = verdict.counterexample().filter(|c| !impossible(c)) {
             // The ops of a counterexample are a proof of their own, whether or not there is a shorter one. Of an
@@ -77,8 +77,8 @@ fn certificates_about_registers_are_accepted_unless_they_are_changed() {
             let verified = verify_registers(&history, &part);
             assert_eq!(verified, Ok(()), "seed {seed}: {part:?}{}", show(&history));
             assert!(found.minimal, "seed {seed}: {}", show(&history));
-            let spare = spare_op(&history, found);
-            assert_eq!(spare, None, "seed {seed}: {part:?}{}", show(&history));
+            let redundant = redundant_op(&history, found);
+            assert_eq!(redundant, None, "seed {seed}: {part:?}{}", show(&history));
         }
         if let Certificate::Invalid { .. } = &certificate {
             let forged = forged_order(&mut choices, &history);
@@ -90,35 +90,35 @@ fn certificates_about_registers_are_accepted_unless_they_are_changed() {
         for _ in 0..CHANGES {
             let (changed, other) = change(&mut choices, &certificate, &history);
             let holds = if other == history { expected } else { holds(&other) };
-            tally.changes += 1;
+            counts.changes += 1;
             if verify_registers(&other, &changed).is_ok() {
                 let is_valid = matches!(changed, Certificate::Valid { .. });
                 assert_eq!(is_valid, holds, "seed {seed}: {changed:?}{}", show(&other));
             } else {
-                tally.refused += 1;
+                counts.refused += 1;
             }
         }
     }
-    tally.assert_fair(total);
+    counts.assert_fair(total);
 }
 
 /// The ops of each key in the order of some moments of their intervals.
 fn forged_order(choices: &mut Choices, history: &History) -> Certificate {
     let demands = |op: &Op| op.outcome != Outcome::Fail || op.observed.is_some();
-    let mut moments: Vec<(u64, usize)> = (history.ops.iter().enumerate().filter(|(_, op)| demands(op)))
+    let mut times: Vec<(u64, usize)> = (history.ops.iter().enumerate().filter(|(_, op)| demands(op)))
         .map(|(at, op)| {
             let end = op.completed_ns.unwrap_or(op.invoked_ns + 9).max(op.invoked_ns);
             (op.invoked_ns + choices.below(end - op.invoked_ns + 1), at)
         })
         .collect();
-    moments.sort_unstable();
+    times.sort_unstable();
     let mut linearizations = Vec::new();
     for key in [Key(0), Key(4)] {
         let of_key = |(_, at): &&(u64, usize)| history.ops[*at].key == key;
-        if moments.iter().any(|moment| of_key(&moment)) {
+        if times.iter().any(|time| of_key(&time)) {
             linearizations.push(Linearization {
                 object: Some(key.to_string()),
-                order: moments
+                order: times
                     .iter()
                     .filter(of_key)
                     .map(|(_, at)| history.index_of(*at).0)
@@ -131,7 +131,7 @@ fn forged_order(choices: &mut Choices, history: &History) -> Certificate {
 
 /// An op without which the others of a counterexample show the violation as well. The only write of a value that is seen is
 /// none: what is left would show it, but as a value that nobody wrote.
-fn spare_op(history: &History, found: &Counterexample) -> Option<OpIndex> {
+fn redundant_op(history: &History, found: &Counterexample) -> Option<OpIndex> {
     let writes = |op: &Op| match op.action {
         Action::Write { value } => Some(value),
         Action::Cas { from, to } if from != to => Some(to),
@@ -156,8 +156,8 @@ fn spare_op(history: &History, found: &Counterexample) -> Option<OpIndex> {
                 .filter(counts)
                 .any(|op| writes(&op.op) == Some(value))
         };
-        let stays = written.is_some_and(|value| is_seen(value) && !is_written(value));
-        !stays && verify_registers(history, &as_part(&fewer)).is_ok()
+        let is_kept = written.is_some_and(|value| is_seen(value) && !is_written(value));
+        !is_kept && verify_registers(history, &as_part(&fewer)).is_ok()
     })
 }
 
@@ -180,9 +180,9 @@ fn certificates_about_calls_are_accepted_unless_they_are_changed() {
         let (mut valid, mut invalid, mut changes, mut refused) = (0_u64, 0_u64, 0_u64, 0_u64);
         for seed in 0..cases(3_000) {
             let mut choices = Choices::new(seed + (number << 40) + (1 << 51));
-            let spoiled = choices.percent(60);
+            let corrupted = choices.percent(60);
             let unique = choices.percent(50);
-            let calls = sample(&mut choices, *model, spoiled, unique);
+            let calls = sample(&mut choices, *model, corrupted, unique);
             let all: Vec<&Call> = calls.calls.iter().collect();
             let expected = brute(*model, &all, calls.initial.as_ref());
             let report = check_calls(&calls, *model, &Options::default()).expect("they are the model's");
@@ -325,7 +325,7 @@ fn no_part_of_a_linearizable_history_is_accepted() {
 /// A long history of few values, of which the explanation cuts away the past: the last read is of a value that was
 /// overwritten for good.
 #[test]
-fn certificates_of_long_histories_spare_what_a_kept_write_hides() {
+fn certificates_of_long_histories_omit_ops_hidden_by_a_kept_write() {
     for seed in 0..cases(8) {
         let mut choices = Choices::new(seed + (1 << 47));
         let (values, threads) = (2 + choices.below(4) as i64, 1 + choices.below(4));
@@ -366,8 +366,8 @@ fn certificates_of_long_histories_spare_what_a_kept_write_hides() {
         );
         let part = as_part(verdict.counterexample().unwrap());
         assert_eq!(verify_registers(&history, &part), Ok(()), "seed {seed}: {part:?}");
-        let spare = spare_op(&history, verdict.counterexample().unwrap());
-        assert_eq!(spare, None, "seed {seed}: {part:?}");
+        let redundant = redundant_op(&history, verdict.counterexample().unwrap());
+        assert_eq!(redundant, None, "seed {seed}: {part:?}");
     }
 }
 

@@ -9,10 +9,10 @@ use crate::codec::{Content, Format, read_bytes};
 use crate::linearizable::Options;
 use crate::model::{BuiltIn, CallVerdict, RuleReport, RuleVerdict, check_calls, check_eventual, check_rule};
 
-/// An op whose invocation has the value `asked`.
-fn op(process: u32, f: &str, asked: &str, outcome: &str, result: &str) -> String {
+/// An op whose invocation has the value `requested`.
+fn op(process: u32, f: &str, requested: &str, outcome: &str, result: &str) -> String {
     format!(
-        "{{:process {process} :type :invoke :f :{f} :value {asked}}}\n{{:process {process} :type :{outcome} :f :{f} :value {result}}}\n"
+        "{{:process {process} :type :invoke :f :{f} :value {requested}}}\n{{:process {process} :type :{outcome} :f :{f} :value {result}}}\n"
     )
 }
 
@@ -108,17 +108,17 @@ fn only_a_successful_poll_delivers_a_message() {
 
 #[test]
 fn the_final_polls_must_return_what_earlier_ones_did() {
-    let (whole, end) = (poll(2, "1 [[0 :a] [1 :b]]"), poll(2, ""));
-    let read = send(1, 0, ":a") + &send(1, 1, ":b") + &whole + &rewind(2, "[1]");
-    assert_eq!(kafka(&[&read, &whole, &end]), "valid");
+    let (full, end) = (poll(2, "1 [[0 :a] [1 :b]]"), poll(2, ""));
+    let read = send(1, 0, ":a") + &send(1, 1, ":b") + &full + &rewind(2, "[1]");
+    assert_eq!(kafka(&[&read, &full, &end]), "valid");
     assert_eq!(kafka(&[&read, &poll(2, "1 [[0 :a]]"), &end]), "unknown");
     assert_eq!(kafka(&[&read, &end]), "unknown");
-    assert_eq!(kafka(&[&read, &end, &whole]), "valid");
+    assert_eq!(kafka(&[&read, &end, &full]), "valid");
     let failed = op(0, "send", "[[:send 2 :c]]", "fail", "[[:send 2 :c]]");
     assert_eq!(kafka(&[&read, &end, &failed]), "unknown");
     assert!(report(BuiltIn::Kafka, &[&read]).warnings[0].contains("not checked"));
-    let unacknowledged = send(1, 0, ":a") + &info(5, "send", "[[:send 1 :b]]") + &whole + &rewind(2, "[1]");
-    assert_eq!(kafka(&[&unacknowledged, &whole, &end]), "valid");
+    let unacknowledged = send(1, 0, ":a") + &info(5, "send", "[[:send 1 :b]]") + &full + &rewind(2, "[1]");
+    assert_eq!(kafka(&[&unacknowledged, &full, &end]), "valid");
     assert_eq!(kafka(&[&unacknowledged, &poll(2, "1 [[0 :a]]"), &end]), "unknown");
 }
 
@@ -290,11 +290,11 @@ fn a_pass_needs_every_final_watcher_and_no_unexplained_cancellation() {
 
 #[test]
 fn a_delete_writes_nil_and_an_absent_counter_is_zero() {
-    let keyed = |process, f, asked: &str, result: &str| {
+    let keyed = |process, f, requested: &str, result: &str| {
         op(
             process,
             f,
-            &format!("{asked} :key 1"),
+            &format!("{requested} :key 1"),
             "ok",
             &format!("{result} :key 1"),
         )

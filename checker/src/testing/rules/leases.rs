@@ -1,6 +1,6 @@
 //! Locks that guard a register, against their definition. [`super::specifications`] covers the expiry of their leases.
 
-use super::{answers, judge, simulate, violation};
+use super::{results, run_rule, simulate, violation};
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
 use crate::model::BuiltIn;
@@ -31,9 +31,9 @@ fn goes_back(calls: &Calls, given: &[(u32, i64)]) -> bool {
 /// returned less than an earlier write or read, or a holder repeated another's indeterminate write after it was observed.
 fn is_no_lock(calls: &Calls, lock: &Datum) -> bool {
     let of = |f: &str| -> Vec<(u32, i64)> {
-        let answers = answers(calls, f).into_iter();
-        let own = answers.filter(|(at, _)| calls.calls[*at as usize].key.as_ref() == Some(lock));
-        own.map(|(at, answer)| (at, int(answer))).collect()
+        let results = results(calls, f).into_iter();
+        let own = results.filter(|(at, _)| calls.calls[*at as usize].key.as_ref() == Some(lock));
+        own.map(|(at, result)| (at, int(result))).collect()
     };
     let is_twice = |all: &[(u32, i64)]| {
         let is_second =
@@ -70,10 +70,10 @@ fn is_no_lock(calls: &Calls, lock: &Datum) -> bool {
 
 #[test]
 fn a_lock_guards_a_register_as_its_definition_says() {
-    let mut broken = 0;
+    let mut violated = 0;
     for seed in 0..cases(4_000) {
         let mut choices = Choices::new(seed + (7 << 52));
-        let (spoiled, mut token, mut written) = ([0, 20][choices.below(2) as usize], 0, 0);
+        let (corrupted, mut token, mut written) = ([0, 20][choices.below(2) as usize], 0, 0);
         let mut register = 0;
         let mut calls = simulate(
             &mut choices,
@@ -83,17 +83,17 @@ fn a_lock_guards_a_register_as_its_definition_says() {
                 1 => ("release", Datum::Int(choices.below(6) as i64)),
                 2 => ("read", Datum::Nil),
                 _ => {
-                    written += i64::from(!choices.percent(spoiled));
+                    written += i64::from(!choices.percent(corrupted));
                     ("write", Datum::Int(written))
                 }
             },
             |choices, call| {
-                token += i64::from(!choices.percent(spoiled));
+                token += i64::from(!choices.percent(corrupted));
                 match &*call.f {
                     "acquire" => {
-                        Datum::Int(token - choices.below(2) as i64 * i64::from(choices.percent(spoiled)))
+                        Datum::Int(token - choices.below(2) as i64 * i64::from(choices.percent(corrupted)))
                     }
-                    "read" => Datum::Int(register - i64::from(choices.percent(spoiled))),
+                    "read" => Datum::Int(register - i64::from(choices.percent(corrupted))),
                     "write" => {
                         register = register.max(int(&call.argument));
                         call.argument.clone()
@@ -109,14 +109,14 @@ fn a_lock_guards_a_register_as_its_definition_says() {
             call.key = Some(Datum::Int(choices.below(locks as u64) as i64));
         }
         let expected = (0..locks).any(|lock| is_no_lock(&calls, &Datum::Int(lock)));
-        assert!(spoiled > 0 || !expected, "{calls:#?}");
-        let report = judge(&calls, BuiltIn::LeasedLock);
+        assert!(corrupted > 0 || !expected, "{calls:#?}");
+        let report = run_rule(&calls, BuiltIn::LeasedLock);
         assert_eq!(
             violation(&report).is_some(),
             expected,
             "seed {seed}: {report:?}{calls:#?}"
         );
-        broken += u64::from(expected);
+        violated += u64::from(expected);
     }
-    assert!(broken > coverage(200), "{broken}");
+    assert!(violated > coverage(200), "{violated}");
 }

@@ -27,7 +27,7 @@ fn int(value: usize) -> Datum {
 }
 
 impl Broker {
-    fn act(&mut self, choices: &mut Choices, call: &Call, spoiled: u64) -> Datum {
+    fn act(&mut self, choices: &mut Choices, call: &Call, corrupted: u64) -> Datum {
         if &*call.f == "assign" {
             let logs = call.argument.elements().unwrap().into_iter();
             let logs = logs.map(|log| log.as_int().unwrap() as usize);
@@ -50,30 +50,30 @@ impl Broker {
                     let log = &mut self.logs[log.as_int().unwrap() as usize];
                     log.extend((0..choices.below(4) / 3).map(|_| None));
                     log.push(message.as_int());
-                    let told = log.len() - 1;
-                    let told = (told + 1).saturating_sub(usize::from(!choices.percent(spoiled)));
-                    if choices.percent(spoiled) {
+                    let reported = log.len() - 1;
+                    let reported = (reported + 1).saturating_sub(usize::from(!choices.percent(corrupted)));
+                    if choices.percent(corrupted) {
                         log.pop();
                     }
                     list([
                         step[0].clone(),
                         step[1].clone(),
-                        list([int(told), (*message).clone()]),
+                        list([int(reported), (*message).clone()]),
                     ])
                 }
-                _ => list([step[0].clone(), self.poll(choices, &call.process, spoiled)]),
+                _ => list([step[0].clone(), self.poll(choices, &call.process, corrupted)]),
             })
             .collect();
         list(steps)
     }
 
-    fn poll(&mut self, choices: &mut Choices, process: &Datum, spoiled: u64) -> Datum {
+    fn poll(&mut self, choices: &mut Choices, process: &Datum, corrupted: u64) -> Datum {
         let mut polled = Vec::new();
         for (log, at) in self.consumers.entry(process.clone()).or_default() {
             let end = self.logs[*log].len().min(*at + choices.below(4) as usize);
             let held = |offset: usize| Some(list([int(offset), Datum::Int(self.logs[*log][offset]?)]));
             let mut messages: Vec<Datum> = (*at..end).filter_map(held).collect();
-            if choices.percent(spoiled) && !messages.is_empty() {
+            if choices.percent(corrupted) && !messages.is_empty() {
                 let one = choices.below(messages.len() as u64) as usize;
                 match choices.below(3) {
                     0 => drop(messages.remove(one)),
@@ -95,7 +95,7 @@ fn seeks(call: &Call) -> bool {
     &*call.f == "assign" && call.argument.elements().unwrap().len() == 2
 }
 
-fn history(choices: &mut Choices, spoiled: u64) -> (Calls, Marks) {
+fn history(choices: &mut Choices, corrupted: u64) -> (Calls, Marks) {
     let (mut broker, mut message) = (Broker::default(), 0);
     let mut calls = simulate(
         choices,
@@ -112,10 +112,10 @@ fn history(choices: &mut Choices, spoiled: u64) -> (Calls, Marks) {
                 ("send", list((message - steps + 1..=message).map(send)))
             }
         },
-        |choices, call| broker.act(choices, call, spoiled),
+        |choices, call| broker.act(choices, call, corrupted),
     );
     // A send that is said to have failed, and did not.
-    if choices.percent(spoiled) {
+    if choices.percent(corrupted) {
         let sends = calls
             .calls
             .iter_mut()
@@ -131,18 +131,18 @@ fn history(choices: &mut Choices, spoiled: u64) -> (Calls, Marks) {
     (calls, marks)
 }
 
-fn judge(calls: &Calls, marks: &Marks) -> RuleReport {
+fn run_rule(calls: &Calls, marks: &Marks) -> RuleReport {
     check_rule(calls, marks, BuiltIn::Kafka, &Options::default())
         .unwrap_or_else(|bad| panic!("{bad}: {calls:#?}"))
 }
 
 #[test]
-fn a_broker_that_keeps_its_word_is_never_accused() {
+fn a_correct_broker_always_passes() {
     let (mut valid, mut unknown) = (0, 0);
     for seed in 0..cases(20_000) {
         let mut choices = Choices::new(seed + (8 << 52));
         let (calls, marks) = history(&mut choices, 0);
-        let report = judge(&calls, &marks);
+        let report = run_rule(&calls, &marks);
         match report.verdict {
             RuleVerdict::Valid => valid += 1,
             RuleVerdict::Unknown(_) => {
@@ -160,7 +160,7 @@ fn a_broker_that_keeps_its_word_is_never_accused() {
 }
 
 /// A message of a log, by its text, with the offset that a call told, if it did.
-struct Told<'a> {
+struct LoggedMessage<'a> {
     at: usize,
     call: &'a Call,
     log: i64,
@@ -168,26 +168,26 @@ struct Told<'a> {
     offset: Option<i64>,
 }
 
-fn sends(calls: &Calls) -> Vec<Told<'_>> {
-    let mut told = Vec::new();
+fn sends(calls: &Calls) -> Vec<LoggedMessage<'_>> {
+    let mut reported = Vec::new();
     for (at, call) in calls
         .calls
         .iter()
         .enumerate()
         .filter(|(_, call)| &*call.f == "send")
     {
-        let answer = call.answer.as_ref().and_then(Datum::elements);
+        let result = call.answer.as_ref().and_then(Datum::elements);
         for (number, step) in call.argument.elements().unwrap().into_iter().enumerate() {
             let step: Vec<i64> = step.elements().unwrap()[1..]
                 .iter()
                 .map(|value| value.as_int().unwrap())
                 .collect();
-            let offset = answer.as_ref().and_then(|answer| {
-                let pair = answer[number].elements()?[2].elements()?;
+            let offset = result.as_ref().and_then(|result| {
+                let pair = result[number].elements()?[2].elements()?;
                 pair[0].as_int()
             });
             let (log, text) = (step[0], step[1]);
-            told.push(Told {
+            reported.push(LoggedMessage {
                 at,
                 call,
                 log,
@@ -196,19 +196,19 @@ fn sends(calls: &Calls) -> Vec<Told<'_>> {
             });
         }
     }
-    told
+    reported
 }
 
-fn polls(calls: &Calls) -> Vec<Told<'_>> {
-    let mut told = Vec::new();
+fn polls(calls: &Calls) -> Vec<LoggedMessage<'_>> {
+    let mut reported = Vec::new();
     for (at, call) in calls
         .calls
         .iter()
         .enumerate()
         .filter(|(_, call)| &*call.f == "poll")
     {
-        let Some(answer) = &call.answer else { continue };
-        let polled = answer.elements().unwrap()[0].elements().unwrap()[1].clone();
+        let Some(result) = &call.answer else { continue };
+        let polled = result.elements().unwrap()[0].elements().unwrap()[1].clone();
         let Datum::Map(logs) = polled else {
             panic!("{polled}")
         };
@@ -221,7 +221,7 @@ fn polls(calls: &Calls) -> Vec<Told<'_>> {
                     .map(|value| value.as_int().unwrap())
                     .collect();
                 let log = log.as_int().unwrap();
-                told.push(Told {
+                reported.push(LoggedMessage {
                     at,
                     call,
                     log,
@@ -231,22 +231,22 @@ fn polls(calls: &Calls) -> Vec<Told<'_>> {
             }
         }
     }
-    told
+    reported
 }
 
 /// The kinds of violations that a history shows, as their definitions say.
 fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
     let (sends, polls) = (sends(calls), polls(calls));
     let mut kinds = BTreeSet::new();
-    let places: Vec<&Told<'_>> = sends
+    let places: Vec<&LoggedMessage<'_>> = sends
         .iter()
         .filter(|send| send.call.outcome == Outcome::Ok)
         .chain(&polls)
         .collect();
-    let is_same = |a: &Told<'_>, b: &Told<'_>| (a.log, a.text) == (b.log, b.text);
+    let is_same = |a: &LoggedMessage<'_>, b: &LoggedMessage<'_>| (a.log, a.text) == (b.log, b.text);
     for poll in &polls {
-        let of: Vec<&Told<'_>> = sends.iter().filter(|send| is_same(send, poll)).collect();
-        let has_begun = |send: &&&Told<'_>| Some(send.call.invoked_ns) <= poll.call.completed_ns;
+        let of: Vec<&LoggedMessage<'_>> = sends.iter().filter(|send| is_same(send, poll)).collect();
+        let has_begun = |send: &&&LoggedMessage<'_>| Some(send.call.invoked_ns) <= poll.call.completed_ns;
         if of.is_empty() {
             kinds.insert("unexpected");
         } else if of.iter().all(|send| send.call.outcome == Outcome::Fail) {
@@ -271,12 +271,12 @@ fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
             }
         }
     }
-    let told: Vec<&Told<'_>> = sends
+    let reported: Vec<&LoggedMessage<'_>> = sends
         .iter()
         .filter(|send| send.call.outcome == Outcome::Ok)
         .collect();
-    for (number, a) in told.iter().enumerate() {
-        for b in &told[number + 1..] {
+    for (number, a) in reported.iter().enumerate() {
+        for b in &reported[number + 1..] {
             let is_before = a.at == b.at || a.call.completed_ns < Some(b.call.invoked_ns);
             let is_behind = if a.at == b.at {
                 a.offset >= b.offset
@@ -288,14 +288,15 @@ fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
             }
         }
     }
-    let polled_at = |send: &Told<'_>| {
+    let polled_at = |send: &LoggedMessage<'_>| {
         let of_send = polls.iter().filter(|poll| is_same(poll, send));
         of_send.filter_map(|poll| poll.offset).min()
     };
     for send in sends.iter().filter(|send| send.call.outcome != Outcome::Fail) {
         let offset = send.offset.or_else(|| polled_at(send));
-        let is_before =
-            |place: &&Told<'_>| place.log == send.log && place.call.completed_ns < Some(send.call.invoked_ns);
+        let is_before = |place: &&LoggedMessage<'_>| {
+            place.log == send.log && place.call.completed_ns < Some(send.call.invoked_ns)
+        };
         if offset.is_some()
             && places
                 .iter()
@@ -312,7 +313,7 @@ fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
             kinds.insert("reordered");
         }
     }
-    let is_seen = |place: &Told<'_>| polls.iter().any(|poll| is_same(poll, place));
+    let is_seen = |place: &LoggedMessage<'_>| polls.iter().any(|poll| is_same(poll, place));
     let mut passed: Vec<(i64, i64)> = Vec::new();
     // The steps of each consumer in each log, until it is given others or ends without an answer.
     for log in [0, 1] {
@@ -334,7 +335,7 @@ fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
             for poll in polls.iter().filter(|poll| poll.at == at && poll.log == log) {
                 let offset = poll.offset.unwrap();
                 if let Some(Some(from)) = last.insert(&call.process, Some(offset)) {
-                    let is_between = |place: &&&Told<'_>| {
+                    let is_between = |place: &&&LoggedMessage<'_>| {
                         place.log == log && place.offset > Some(from) && place.offset < Some(offset)
                     };
                     if offset <= from {
@@ -356,9 +357,10 @@ fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
         .iter()
         .filter(|call| &*call.f == "poll" && call.answer.is_none());
     let hidden = hidden.map(|call| call.end_ns().unwrap_or(u64::MAX)).max();
-    for send in told.iter().filter(|send| !is_seen(send)) {
-        let is_beyond =
-            |place: &&&Told<'_>| place.log == send.log && place.offset > send.offset && is_seen(place);
+    for send in reported.iter().filter(|send| !is_seen(send)) {
+        let is_beyond = |place: &&&LoggedMessage<'_>| {
+            place.log == send.log && place.offset > send.offset && is_seen(place)
+        };
         let is_certain =
             passed.contains(&(send.log, send.text)) || hidden.is_none_or(|end| end < send.call.invoked_ns);
         if places.iter().find(is_beyond).is_some() && is_certain {
@@ -370,7 +372,7 @@ fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
 
 /// Kafka answers -1 where nobody waited for the offset.
 #[test]
-fn messages_whose_offset_was_not_told_do_not_share_one() {
+fn messages_with_unknown_offsets_do_not_share_one() {
     let send = |message: u32| {
         format!(
             "{{:process 0 :type :invoke :f :send :value [[:send 0 {message}]]}}
@@ -381,17 +383,17 @@ fn messages_whose_offset_was_not_told_do_not_share_one() {
     let Content::Calls(calls) = read.content else {
         panic!("it has no header");
     };
-    assert_eq!(violation(&judge(&calls, &Marks::default())), None);
+    assert_eq!(violation(&run_rule(&calls, &Marks::default())), None);
 }
 
 #[test]
-fn what_a_broker_does_wrong_is_found_by_its_kind() {
+fn broker_bugs_are_reported_by_kind() {
     let mut times: BTreeMap<&str, u64> = BTreeMap::new();
     for seed in 0..cases(20_000) {
         let mut choices = Choices::new(seed + (9 << 52));
         let (calls, marks) = history(&mut choices, 10);
         let expected = kinds(&calls, &marks);
-        let report = judge(&calls, &marks);
+        let report = run_rule(&calls, &marks);
         // Torn transactions have their own examples.
         let figures = ["acknowledged", "polled", "recovered", "unseen", "torn"];
         let found = report

@@ -19,14 +19,14 @@ use crate::linearizable::Options;
 use crate::model::{BuiltIn, RuleReport, RuleVerdict, Violation, check_rule};
 
 /// What a client asks for: the function and its argument.
-type Asked = (&'static str, Datum);
+type Request = (&'static str, Datum);
 
 /// Several clients, one step of one of them at a time: an op is invoked, takes effect at one moment, and returns. Some fail and
 /// have no effect, some end without an answer, whether they had one or not; then the client goes on as another process.
 pub(super) fn simulate(
     choices: &mut Choices,
-    wanted: usize,
-    mut ask: impl FnMut(&mut Choices) -> Asked,
+    requested: usize,
+    mut generate: impl FnMut(&mut Choices) -> Request,
     mut act: impl FnMut(&mut Choices, &Call) -> Datum,
 ) -> Calls {
     struct Open {
@@ -36,17 +36,17 @@ pub(super) fn simulate(
         is_due: bool,
     }
     let threads = 1 + choices.below(4) as usize;
-    let trouble = [0, 20, 50][choices.below(3) as usize];
+    let failure_percent = [0, 20, 50][choices.below(3) as usize];
     let mut processes: Vec<i64> = (0..threads as i64).collect();
     let mut open: Vec<Option<Open>> = (0..threads).map(|_| None).collect();
     let mut calls: Vec<Call> = Vec::new();
     let mut event = 0;
-    while calls.len() < wanted || open.iter().any(Option::is_some) {
+    while calls.len() < requested || open.iter().any(Option::is_some) {
         let thread = choices.below(threads as u64) as usize;
         match &mut open[thread] {
-            None if calls.len() < wanted => {
-                let (f, argument) = ask(choices);
-                let outcome = match choices.percent(trouble) {
+            None if calls.len() < requested => {
+                let (f, argument) = generate(choices);
+                let outcome = match choices.percent(failure_percent) {
                     false => Outcome::Ok,
                     true if choices.percent(50) => Outcome::Fail,
                     true => Outcome::Info,
@@ -63,8 +63,8 @@ pub(super) fn simulate(
             }
             None => {}
             Some(Open { at, is_due, .. }) if *is_due => {
-                let answer = act(choices, &calls[*at]);
-                calls[*at].answer = Some(answer);
+                let result = act(choices, &calls[*at]);
+                calls[*at].answer = Some(result);
                 *is_due = false;
             }
             Some(Open { at, outcome, .. }) => {
@@ -111,14 +111,14 @@ fn name(text: &str) -> Datum {
     Datum::Keyword(text.into())
 }
 
-fn judge(calls: &Calls, model: BuiltIn) -> RuleReport {
-    let judge = |calls: &Calls| {
+fn run_rule(calls: &Calls, model: BuiltIn) -> RuleReport {
+    let run_rule = |calls: &Calls| {
         check_rule(calls, &Marks::default(), model, &Options::default())
             .unwrap_or_else(|bad| panic!("{model}: {bad}: {calls:#?}"))
     };
-    let report = judge(calls);
+    let report = run_rule(calls);
     // Runs of these are judged while they go on.
-    let is_judged_early = matches!(
+    let is_checked_early = matches!(
         model,
         BuiltIn::OverdraftBank
             | BuiltIn::LeasedLock
@@ -127,10 +127,10 @@ fn judge(calls: &Calls, model: BuiltIn) -> RuleReport {
             | BuiltIn::Echo
             | BuiltIn::Broadcast
     );
-    if is_judged_early && violation(&report).is_none() {
+    if is_checked_early && violation(&report).is_none() {
         for call in &calls.calls {
             let beginning = beginning(calls, call.invoked_ns);
-            let early = judge(&beginning);
+            let early = run_rule(&beginning);
             assert_eq!(violation(&early), None, "{model}: {beginning:#?}of {calls:#?}");
         }
     }
@@ -146,7 +146,7 @@ fn violation(report: &RuleReport) -> Option<&Violation> {
 }
 
 /// The ok answers to one function, by the positions of their calls.
-fn answers<'a>(calls: &'a Calls, f: &str) -> Vec<(u32, &'a Datum)> {
+fn results<'a>(calls: &'a Calls, f: &str) -> Vec<(u32, &'a Datum)> {
     let ok = (0..)
         .zip(&calls.calls)
         .filter(|(_, call)| call.outcome == Outcome::Ok && &*call.f == f);
@@ -155,7 +155,7 @@ fn answers<'a>(calls: &'a Calls, f: &str) -> Vec<(u32, &'a Datum)> {
 }
 
 #[test]
-fn no_id_may_come_twice() {
+fn duplicate_ids_are_a_violation() {
     let mut doubled = 0;
     for seed in 0..cases(3_000) {
         let mut choices = Choices::new(seed + (1 << 52));
@@ -166,11 +166,11 @@ fn no_id_may_come_twice() {
             |_| ("generate", Datum::Nil),
             |choices, _| Datum::Int(choices.below(ids) as i64),
         );
-        let answers = answers(&calls, "generate");
+        let results = results(&calls, "generate");
         let is_doubled =
-            |(at, id): &(u32, &Datum)| answers.iter().any(|(other, same)| other < at && same == id);
-        let expected = answers.iter().any(is_doubled);
-        let report = judge(&calls, BuiltIn::UniqueIds);
+            |(at, id): &(u32, &Datum)| results.iter().any(|(other, same)| other < at && same == id);
+        let expected = results.iter().any(is_doubled);
+        let report = run_rule(&calls, BuiltIn::UniqueIds);
         let found = violation(&report);
         assert_eq!(found.is_some(), expected, "seed {seed}: {report:?}{calls:#?}");
         doubled += u64::from(expected);
@@ -233,29 +233,29 @@ fn bank(choices: &mut Choices, may_overdraw: bool) -> Calls {
 }
 
 #[test]
-fn a_bank_is_right_whatever_becomes_of_its_clients_and_wrong_where_money_is_made() {
+fn a_bank_tolerates_client_failures_but_not_a_wrong_total() {
     let (mut wrong, mut overdrawn) = (0, 0);
     for seed in 0..cases(2_000) {
         let mut choices = Choices::new(seed + (2 << 52));
         let calls = bank(&mut choices, false);
         assert_eq!(
-            judge(&calls, BuiltIn::Bank).verdict,
+            run_rule(&calls, BuiltIn::Bank).verdict,
             RuleVerdict::Valid,
             "seed {seed}: {calls:#?}"
         );
         let calls = bank(&mut choices, true);
-        let with_overdrafts = judge(&calls, BuiltIn::OverdraftBank);
+        let with_overdrafts = run_rule(&calls, BuiltIn::OverdraftBank);
         assert_eq!(
             with_overdrafts.verdict,
             RuleVerdict::Valid,
             "seed {seed}: {calls:#?}"
         );
         let below_zero = |(_, held): &(u32, &Datum)| format!("{held}").contains('-');
-        let report = judge(&calls, BuiltIn::Bank);
+        let report = run_rule(&calls, BuiltIn::Bank);
         let found = violation(&report);
         assert_eq!(
             found.is_some(),
-            answers(&calls, "read").iter().any(below_zero),
+            results(&calls, "read").iter().any(below_zero),
             "seed {seed}: {calls:#?}"
         );
         if let Some(found) = found {
@@ -267,7 +267,7 @@ fn a_bank_is_right_whatever_becomes_of_its_clients_and_wrong_where_money_is_made
         }
         // One read shows a coin too many: of two reads with other totals one is wrong.
         let mut calls = bank(&mut choices, false);
-        let reads = answers(&calls, "read");
+        let reads = results(&calls, "read");
         let Some((at, held)) = reads.get(choices.below(5) as usize) else {
             continue;
         };
@@ -277,7 +277,7 @@ fn a_bank_is_right_whatever_becomes_of_its_clients_and_wrong_where_money_is_made
         };
         entries[0].1 = Datum::Int(entries[0].1.as_int().unwrap() + 1);
         calls.calls[at as usize].answer = Some(Datum::Map(entries));
-        let report = judge(&calls, BuiltIn::Bank);
+        let report = run_rule(&calls, BuiltIn::Bank);
         assert_eq!(
             violation(&report).is_none(),
             is_alone,
@@ -286,7 +286,7 @@ fn a_bank_is_right_whatever_becomes_of_its_clients_and_wrong_where_money_is_made
         assert_eq!(report.warnings.len(), usize::from(is_alone), "{report:?}");
         for initial in [Datum::Int(30), Datum::Vector(vec![Datum::Int(10); 3])] {
             calls.initial = Some(initial);
-            let report = judge(&calls, BuiltIn::Bank);
+            let report = run_rule(&calls, BuiltIn::Bank);
             let found = violation(&report).unwrap_or_else(|| panic!("seed {seed}: {report:?}{calls:#?}"));
             assert_eq!((found.kind, found.counterexample.culprit), ("wrong-total", at));
         }
@@ -299,7 +299,7 @@ fn a_bank_is_right_whatever_becomes_of_its_clients_and_wrong_where_money_is_made
 }
 
 #[test]
-fn of_two_insertions_that_rule_each_other_out_one_can_succeed() {
+fn only_one_of_two_exclusive_inserts_may_succeed() {
     let mut both = 0;
     for seed in 0..cases(1_000) {
         let mut choices = Choices::new(seed + (3 << 52));
@@ -310,14 +310,14 @@ fn of_two_insertions_that_rule_each_other_out_one_can_succeed() {
         };
         let calls = simulate(&mut choices, 6, insert, |_, call| call.argument.clone());
         let key = |value: &Datum| value.elements().unwrap()[0].clone();
-        let mut keys: Vec<Datum> = answers(&calls, "insert")
+        let mut keys: Vec<Datum> = results(&calls, "insert")
             .into_iter()
             .map(|(_, value)| key(value))
             .collect();
         let succeeded = keys.len();
         keys.sort_unstable();
         keys.dedup();
-        let report = judge(&calls, BuiltIn::AdyaG2);
+        let report = run_rule(&calls, BuiltIn::AdyaG2);
         assert_eq!(
             violation(&report).is_some(),
             keys.len() < succeeded,
@@ -329,15 +329,15 @@ fn of_two_insertions_that_rule_each_other_out_one_can_succeed() {
 }
 
 #[test]
-fn an_echo_is_what_was_sent() {
-    let echo = |answer: Datum| {
+fn an_echo_must_equal_its_request() {
+    let echo = |result: Datum| {
         let mut call = call(0, "echo", Datum::string("hello"), 0);
-        (call.outcome, call.completed_ns, call.answer) = (Outcome::Ok, Some(1), Some(answer));
+        (call.outcome, call.completed_ns, call.answer) = (Outcome::Ok, Some(1), Some(result));
         let calls = Calls {
             calls: vec![call],
             ..Calls::default()
         };
-        judge(&calls, BuiltIn::Echo).verdict
+        run_rule(&calls, BuiltIn::Echo).verdict
     };
     let message = |text: &str| {
         Datum::map(vec![

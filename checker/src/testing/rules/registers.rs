@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{answers, judge, list, name, simulate, violation};
+use super::{list, name, results, run_rule, simulate, violation};
 use crate::call::{Calls, Datum};
 use crate::model::{BuiltIn, RuleVerdict};
 use crate::testing::cases;
@@ -66,8 +66,8 @@ fn writes_and_reads(choices: &mut Choices, replicas: u64) -> Calls {
 
 /// What each read saw: keys with whether they had been written.
 fn reads(calls: &Calls) -> Vec<BTreeMap<i64, bool>> {
-    let read = |answer: &Datum| {
-        let steps = answer
+    let read = |result: &Datum| {
+        let steps = result
             .elements()
             .unwrap()
             .into_iter()
@@ -77,15 +77,15 @@ fn reads(calls: &Calls) -> Vec<BTreeMap<i64, bool>> {
             .map(|step| (step[1].as_int().unwrap(), *step[2] != Datum::Nil))
             .collect()
     };
-    let answers = answers(calls, "txn").into_iter();
-    answers
-        .map(|(_, answer)| read(answer))
+    let results = results(calls, "txn").into_iter();
+    results
+        .map(|(_, result)| read(result))
         .filter(|read: &BTreeMap<_, _>| !read.is_empty())
         .collect()
 }
 
 #[test]
-fn forks_are_found_as_pairs_of_reads_show_them() {
+fn long_forks_agree_with_pairwise_comparison_of_reads() {
     let mut forks = 0;
     for seed in 0..cases(500) {
         let mut choices = Choices::new(seed + (4 << 52));
@@ -99,7 +99,7 @@ fn forks_are_found_as_pairs_of_reads_show_them() {
             .iter()
             .any(|a| reads.iter().any(|b| only(a, b) && only(b, a)));
         assert!(!expected || replicas > 1);
-        let report = judge(&calls, BuiltIn::LongFork);
+        let report = run_rule(&calls, BuiltIn::LongFork);
         let found = violation(&report);
         assert_eq!(found.is_some(), expected, "seed {seed}: {report:?}{calls:#?}");
         assert!(found.is_none_or(|found| found.kind == "long-fork"), "{report:?}");
@@ -110,7 +110,7 @@ fn forks_are_found_as_pairs_of_reads_show_them() {
 
 /// Then a later value looks like an earlier one.
 #[test]
-fn forks_are_not_told_where_a_key_is_written_twice() {
+fn long_forks_are_not_reported_if_a_key_is_written_twice() {
     let write = || ("txn", list([list([name("w"), Datum::Int(1), Datum::Int(2)])]));
     let calls = simulate(
         &mut Choices::new(3),
@@ -119,7 +119,7 @@ fn forks_are_not_told_where_a_key_is_written_twice() {
         |_, call| call.argument.clone(),
     );
     assert!(matches!(
-        judge(&calls, BuiltIn::LongFork).verdict,
+        run_rule(&calls, BuiltIn::LongFork).verdict,
         RuleVerdict::Unknown(_)
     ));
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{answers, judge, simulate, violation};
+use super::{results, run_rule, simulate, violation};
 use crate::call::{Call, Calls, Datum, Marks};
 use crate::history::Outcome;
 use crate::linearizable::Options;
@@ -53,8 +53,8 @@ fn set(choices: &mut Choices, copies: Copies) -> Calls {
     )
 }
 
-fn elements(answer: &Datum) -> Vec<i64> {
-    answer
+fn elements(result: &Datum) -> Vec<i64> {
+    result
         .elements()
         .unwrap()
         .into_iter()
@@ -63,7 +63,7 @@ fn elements(answer: &Datum) -> Vec<i64> {
 }
 
 /// Whether a read has an element twice, or one that nobody may have added by the time it returned.
-fn is_impossible(calls: &Calls, (at, answer): (u32, &Datum)) -> bool {
+fn is_impossible(calls: &Calls, (at, result): (u32, &Datum)) -> bool {
     let end = calls.calls[at as usize].completed_ns;
     let may_be_in = |element: i64| {
         let adds = |call: &Call| {
@@ -73,14 +73,14 @@ fn is_impossible(calls: &Calls, (at, answer): (u32, &Datum)) -> bool {
         };
         calls.calls.iter().any(adds)
     };
-    let read = elements(answer);
+    let read = elements(result);
     let distinct: BTreeSet<i64> = read.iter().copied().collect();
     distinct.len() < read.len() || !read.iter().all(|element| may_be_in(*element))
 }
 
 /// By the definition: an element is seen, each addition of which began when another had been acknowledged that is not seen.
-fn is_reversed(calls: &Calls, answer: &Datum) -> bool {
-    let read = elements(answer);
+fn is_reversed(calls: &Calls, result: &Datum) -> bool {
+    let read = elements(result);
     let of = |element: i64| {
         let adds = calls
             .calls
@@ -97,17 +97,17 @@ fn is_reversed(calls: &Calls, answer: &Datum) -> bool {
 }
 
 #[test]
-fn additions_are_reversed_as_their_definition_says() {
+fn causal_reverse_agrees_with_its_definition() {
     let (mut reversed, mut impossible) = (0, 0);
     for seed in 0..cases(6_000) {
         let mut choices = Choices::new(seed + (5 << 52));
         let copies = [Copies::One, Copies::Several, Copies::Wild][choices.below(3) as usize];
         let calls = set(&mut choices, copies);
-        let reads = answers(&calls, "read");
+        let reads = results(&calls, "read");
         let is_wrong = reads.iter().any(|read| is_impossible(&calls, *read));
         let expected = is_wrong || reads.iter().any(|(_, read)| is_reversed(&calls, read));
         assert!(!expected || copies != Copies::One);
-        let report = judge(&calls, BuiltIn::CausalReverse);
+        let report = run_rule(&calls, BuiltIn::CausalReverse);
         assert_eq!(
             violation(&report).is_some(),
             expected,
@@ -125,7 +125,7 @@ fn additions_are_reversed_as_their_definition_says() {
 /// Marks some of the reads that returned as final.
 fn marked(choices: &mut Choices, calls: &Calls) -> (Marks, Vec<u32>) {
     let (mut marks, mut finals) = (Marks::default(), Vec::new());
-    for (at, _) in answers(calls, "read") {
+    for (at, _) in results(calls, "read") {
         if choices.percent(40) {
             marks.note(calls.calls[at as usize].events.0, true, false);
             finals.push(at);
@@ -147,9 +147,9 @@ fn assert_verdict(report: &RuleReport, is_impossible: bool, marks: &Marks, lacks
     let last_update_ns = updates.map(|call| call.end_ns().unwrap_or(call.invoked_ns)).max();
     let is_late = |call: &Call| marks.is_final(call) && last_update_ns < Some(call.invoked_ns);
     let is_early = marks.has_finals() && !about.calls.iter().any(is_late);
-    let told = match (&report.verdict, is_impossible, marks.has_finals()) {
+    let reported = match (&report.verdict, is_impossible, marks.has_finals()) {
         (RuleVerdict::Unknown(why), false, _) if why.contains("converge") => {
-            let reads = answers(about, "read");
+            let reads = results(about, "read");
             !lacks.contains(&true)
                 && reads.iter().any(|read| read.1 != reads[0].1)
                 && about.calls.iter().any(|call| call.outcome == Outcome::Info)
@@ -165,7 +165,7 @@ fn assert_verdict(report: &RuleReport, is_impossible: bool, marks: &Marks, lacks
         (RuleVerdict::Valid, false, _) => !is_early && !lacks.is_empty() && !lacks.contains(&true),
         _ => false,
     };
-    assert!(told, "{lacks:?}: {report:?}{about:#?}");
+    assert!(reported, "{lacks:?}: {report:?}{about:#?}");
 }
 
 /// The last read of each process that began when every update had ended.
@@ -175,7 +175,7 @@ fn last_reads(calls: &Calls) -> Vec<u32> {
         .iter()
         .filter(|call| &*call.f != "read" && call.outcome != Outcome::Fail);
     let rest = updates.map(|call| call.end_ns().unwrap_or(call.invoked_ns)).max();
-    let reads = answers(calls, "read");
+    let reads = results(calls, "read");
     let process = |at: u32| &calls.calls[at as usize].process;
     let is_last = |at: &u32| {
         !reads
@@ -191,7 +191,7 @@ fn last_reads(calls: &Calls) -> Vec<u32> {
 }
 
 #[test]
-fn a_set_has_in_the_end_what_was_acknowledged() {
+fn the_final_set_contains_all_acknowledged_elements() {
     let mut verdicts = [0, 0, 0];
     for seed in 0..cases(6_000) {
         let mut choices = Choices::new(seed + (6 << 52));
@@ -216,7 +216,7 @@ fn a_set_has_in_the_end_what_was_acknowledged() {
             before.any(|element| !has.contains(&element))
         };
         let lacks: Vec<bool> = finals.iter().map(lacks).collect();
-        let is_wrong = answers(&calls, "read")
+        let is_wrong = results(&calls, "read")
             .into_iter()
             .any(|read| is_impossible(&calls, read));
         let report = eventual(&calls, &marks, BuiltIn::Set);
@@ -237,7 +237,7 @@ fn a_set_has_in_the_end_what_was_acknowledged() {
 }
 
 #[test]
-fn a_counter_has_in_the_end_what_was_acknowledged() {
+fn the_final_count_includes_all_acknowledged_additions() {
     let mut verdicts = [0, 0, 0];
     for seed in 0..cases(6_000) {
         let mut choices = Choices::new(seed + (7 << 52));
@@ -287,7 +287,7 @@ fn a_counter_has_in_the_end_what_was_acknowledged() {
         let is_out = violation(&report).is_some_and(|found| found.kind == "impossible");
         if is_out {
             assert!(
-                answers(&calls, "read")
+                results(&calls, "read")
                     .into_iter()
                     .any(|(at, _)| !can_be(at, false)),
                 "seed {seed}: {calls:#?}"
@@ -312,11 +312,11 @@ fn a_counter_has_in_the_end_what_was_acknowledged() {
 
 /// A queue that may lose an element, give one twice, or hide it for a while.
 #[test]
-fn what_was_put_into_a_queue_comes_out() {
+fn every_enqueued_element_is_dequeued() {
     let mut verdicts = [0, 0, 0];
     for seed in 0..cases(6_000) {
         let mut choices = Choices::new(seed + (10 << 52));
-        let (trouble, mut held, mut next) = ([0, 0, 15][choices.below(3) as usize], Vec::new(), 0);
+        let (failure_percent, mut held, mut next) = ([0, 0, 15][choices.below(3) as usize], Vec::new(), 0);
         let calls = simulate(
             &mut choices,
             12,
@@ -329,17 +329,17 @@ fn what_was_put_into_a_queue_comes_out() {
             },
             |choices, call| {
                 if &*call.f == "enqueue" {
-                    held.extend((!choices.percent(trouble)).then(|| call.argument.clone()));
+                    held.extend((!choices.percent(failure_percent)).then(|| call.argument.clone()));
                     return call.argument.clone();
                 }
                 match held.len() as u64 {
                     0 => Datum::Nil,
-                    _ if choices.percent(trouble) => Datum::Int(choices.below(20) as i64),
+                    _ if choices.percent(failure_percent) => Datum::Int(choices.below(20) as i64),
                     len => held.remove(choices.below(len) as usize),
                 }
             },
         );
-        let removed = answers(&calls, "dequeue");
+        let removed = results(&calls, "dequeue");
         let inserts = |element: &Datum| {
             let of = calls
                 .calls
@@ -384,7 +384,10 @@ fn what_was_put_into_a_queue_comes_out() {
             RuleVerdict::Unknown(_) => 2,
         };
         assert_eq!(found, expected, "seed {seed}: {report:?}{calls:#?}");
-        assert!(found != 1 || trouble > 0, "seed {seed}: {report:?}{calls:#?}");
+        assert!(
+            found != 1 || failure_percent > 0,
+            "seed {seed}: {report:?}{calls:#?}"
+        );
         verdicts[found] += 1;
     }
     assert!(

@@ -9,9 +9,9 @@ use crate::model::{BadCall, BuiltIn, RuleReport, RuleVerdict, check_eventual, ch
 type Ops<'a> = &'a [(u32, &'a str, &'a str, &'a str, &'a str)];
 
 fn text(ops: Ops<'_>) -> String {
-    let pair = |(process, f, argument, kind, answer): &(u32, &str, &str, &str, &str)| {
+    let pair = |(process, f, argument, kind, result): &(u32, &str, &str, &str, &str)| {
         format!(
-            "{{:process {process} :type :invoke :f :{f} :value {argument}}}\n{{:process {process} :type :{kind} :f :{f} :value {answer}}}\n"
+            "{{:process {process} :type :invoke :f :{f} :value {argument}}}\n{{:process {process} :type :{kind} :f :{f} :value {result}}}\n"
         )
     };
     ops.iter().map(pair).collect()
@@ -25,13 +25,13 @@ fn read(text: &str, format: Format) -> (Calls, Imported) {
     }
 }
 
-fn judge(model: BuiltIn, text: &str) -> RuleReport {
+fn run_rule(model: BuiltIn, text: &str) -> RuleReport {
     let (calls, read) = read(text, Format::JepsenEdn);
     check_rule(&calls, read.marks(), model, &Options::default()).unwrap_or_else(|bad| panic!("{bad}: {text}"))
 }
 
 /// `valid`, `unknown`, or the kind of the violation.
-fn said(report: &RuleReport) -> &'static str {
+fn outcome_of(report: &RuleReport) -> &'static str {
     match &report.verdict {
         RuleVerdict::Valid => "valid",
         RuleVerdict::Unknown(_) => "unknown",
@@ -41,8 +41,8 @@ fn said(report: &RuleReport) -> &'static str {
 
 #[track_caller]
 fn expect(model: BuiltIn, ops: Ops<'_>, expected: &str) {
-    let report = judge(model, &text(ops));
-    assert_eq!(said(&report), expected, "{report:?}");
+    let report = run_rule(model, &text(ops));
+    assert_eq!(outcome_of(&report), expected, "{report:?}");
 }
 
 #[test]
@@ -106,12 +106,12 @@ fn names_of_accounts_are_the_same_in_edn_and_json() {
         let (mut calls, read) = read(&lines(balances), Format::ElleJson);
         calls.initial = edn_value(initial);
         let report = check_rule(&calls, read.marks(), BuiltIn::Bank, &Options::default()).unwrap();
-        assert_eq!(said(&report), expected, "{initial} {balances}: {report:?}");
+        assert_eq!(outcome_of(&report), expected, "{initial} {balances}: {report:?}");
     }
 }
 
 #[test]
-fn logs_have_the_names_that_they_were_given() {
+fn logs_keep_their_names() {
     let one = (0, "send", "[[:send \"1\" 5]]", "ok", "[[:send \"1\" [0 5]]]");
     let other = (0, "send", "[[:send \"01\" 6]]", "ok", "[[:send \"01\" [0 6]]]");
     let same = (0, "send", "[[:send 1 6]]", "ok", "[[:send 1 [0 6]]]");
@@ -120,7 +120,7 @@ fn logs_have_the_names_that_they_were_given() {
 }
 
 #[test]
-fn after_a_crash_a_consumer_begins_anew() {
+fn a_crash_resets_the_consumer_position() {
     let poll = (1, "poll", "[[:poll]]", "ok", "[[:poll {1 [[0 5] [1 6]]}]]");
     let sent = [
         (0, "send", "[[:send 1 5]]", "ok", "[[:send 1 [0 5]]]"),
@@ -135,7 +135,7 @@ fn after_a_crash_a_consumer_begins_anew() {
 
 #[test]
 fn an_echo_may_be_a_map_itself() {
-    for (sent, answer, expected) in [
+    for (sent, result, expected) in [
         ("{:echo \"hi\"}", "{:echo \"hi\"}", "valid"),
         (
             "{:echo \"hi\"}",
@@ -145,7 +145,7 @@ fn an_echo_may_be_a_map_itself() {
         ("{:echo \"hi\"}", "{:type \"echo_ok\" :echo \"hi\"}", "unknown"),
         ("{:echo \"hi\"}", "{:echo \"ho\"}", "changed"),
     ] {
-        expect(BuiltIn::Echo, &[(0, "echo", sent, "ok", answer)], expected);
+        expect(BuiltIn::Echo, &[(0, "echo", sent, "ok", result)], expected);
     }
 }
 
@@ -159,7 +159,7 @@ fn without_ops_there_is_no_verdict() {
             *model,
             &Options::default(),
         );
-        assert_eq!(said(&report.unwrap()), "unknown", "{model}");
+        assert_eq!(outcome_of(&report.unwrap()), "unknown", "{model}");
     }
 }
 
@@ -176,7 +176,7 @@ fn eventual(model: BuiltIn, text: &str, options: &Options) -> Result<RuleReport,
 }
 
 #[test]
-fn nil_is_put_into_no_queue() {
+fn enqueuing_nil_is_rejected() {
     let text = text(&[(0, "enqueue", "nil", "ok", "nil")]);
     let refused = eventual(BuiltIn::Queue, &text, &Options::default()).unwrap_err();
     assert!(refused.why.starts_with("enqueue of nil"), "{refused}");
@@ -208,7 +208,7 @@ fn large_additions_take_little_memory() {
         let counted = text(&adds) + &text(&[(1, "add", "7", "ok", "7"), (1, "read", "nil", "ok", seen)]);
         let counted = counted.replace(":f :read", ":f :read :final? true");
         let report = eventual(BuiltIn::Counter, &counted, &small).unwrap();
-        assert_eq!(said(&report), expected, "{report:?}");
+        assert_eq!(outcome_of(&report), expected, "{report:?}");
     }
     // Of so many the totals are not all looked at.
     let unknown: Vec<String> = (0..60).map(|bit| (1_i64 << bit).to_string()).collect();
@@ -222,5 +222,5 @@ fn large_additions_take_little_memory() {
         &counted.replace(":f :read", ":f :read :final? true"),
         &Options::default(),
     );
-    assert_eq!(said(&report.unwrap()), "unknown");
+    assert_eq!(outcome_of(&report.unwrap()), "unknown");
 }

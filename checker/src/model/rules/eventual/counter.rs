@@ -12,16 +12,16 @@ use crate::call::Datum;
 use crate::model::counter::{Op, added_to, keyed_op};
 use crate::model::lower::BadCall;
 use crate::model::rules::table::Objects;
-use crate::model::rules::{Example, Findings, RuleReport, Source, Stop, Whole};
+use crate::model::rules::{Example, Findings, RuleInput, RuleReport, Source, Stop};
 use crate::sort::SortByInts;
 
-pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["acknowledged", "reads"], &["wrong-total", "impossible"]);
-    let (calls, mut counters) = (whole.calls, Objects::<Counter>::default());
+    let (calls, mut counters) = (input.calls, Objects::<Counter>::default());
     let is_keyed = !calls.any(|call| added_to(call).is_none())?;
     let mut readers = Readers::default();
     calls.each(|at, call| {
-        readers.note(whole.marks, call, &*call.f == "read");
+        readers.note(input.marks, call, &*call.f == "read");
         let Some((key, op)) = keyed_op(call, is_keyed).map_err(|why| BadCall::of(at, call, why))? else {
             return Ok(());
         };
@@ -32,7 +32,7 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
                 findings.count("acknowledged", end_ns.is_some().into());
                 counter.low += i128::from(more.min(0));
                 counter.high += i128::from(more.max(0));
-                counter.finals.note_update(whole.marks, call);
+                counter.finals.note_update(input.marks, call);
             }
             Op::Read(seen) => {
                 findings.count("reads", end_ns.is_some().into());
@@ -40,29 +40,29 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
                     .open
                     .extend(end_ns.map(|end_ns| Reverse((end_ns, at, seen))));
                 counter.greatest = counter.greatest.max(end_ns.map(|_| seen));
-                counter.finals.note_read(whole.marks, at, call, seen);
+                counter.finals.note_read(input.marks, at, call, seen);
             }
         }
-        Ok(whole.budget.spend(0)?)
+        Ok(input.budget.spend(0)?)
     })?;
     for (key, counter) in &mut counters.list {
         counter.check_bounds(calls, key.as_ref(), None, &mut findings);
-        counter.finals.finish(whole.marks);
+        counter.finals.finish(input.marks);
     }
     calls.each(|_, call| {
         if let Ok(Some((key, Op::Add(more)))) = keyed_op(call, is_keyed) {
             counters.entry(&key).collect(more, interval(call));
         }
-        Ok(whole.budget.spend(0)?)
+        Ok(input.budget.spend(0)?)
     })?;
     readers.check(&mut findings);
     let objects = counters.list.len();
     for (key, mut counter) in counters.list {
-        counter.check_finals(whole, key.as_ref(), &mut findings);
+        counter.check_finals(input, key.as_ref(), &mut findings);
         counter.check_convergence(&mut findings);
     }
     if objects == 0 {
-        no_final_read(whole.marks, &mut findings);
+        no_final_read(input.marks, &mut findings);
     }
     Ok(findings.report(objects))
 }
@@ -126,12 +126,17 @@ impl Counter {
         }
     }
 
-    fn check_finals(&mut self, whole: &Whole<'_, impl Source>, key: Option<&Datum>, findings: &mut Findings) {
+    fn check_finals(
+        &mut self,
+        input: &RuleInput<'_, impl Source>,
+        key: Option<&Datum>,
+        findings: &mut Findings,
+    ) {
         if self.finals.settled.is_empty() {
-            no_final_read(whole.marks, findings);
+            no_final_read(input.marks, findings);
         }
         let mut added = Added::new(
-            initial(whole.calls) + self.early_sum,
+            initial(input.calls) + self.early_sum,
             std::mem::take(&mut self.late),
         );
         // A read that returned later may include more additions.
@@ -139,15 +144,15 @@ impl Counter {
         reads.sort_by_ints(|read| read.end_ns);
         for read in reads {
             let fact = || format!("process {}'s final read returned {}", read.process, read.value);
-            let missed = match added.miss(read.value.into(), (read.start_ns, read.end_ns), &whole.budget) {
+            let missed = match added.miss(read.value.into(), (read.start_ns, read.end_ns), &input.budget) {
                 Ok(None) => continue,
                 Ok(Some(missed)) => missed,
                 // The violations that were already found remain valid.
-                Err(Limit::Spent(spent)) => {
-                    return findings.doubt(|| format!("{spent} before there was a verdict"));
+                Err(Limit::Spent(exceeded)) => {
+                    return findings.inconclusive(|| format!("{exceeded} before there was a verdict"));
                 }
                 Err(Limit::Sums) => {
-                    return findings.doubt(|| {
+                    return findings.inconclusive(|| {
                         format!(
                             "{}, and indeterminate increments allow too many totals to check it",
                             fact()
@@ -163,9 +168,9 @@ impl Counter {
                 };
                 format!("{}, but the increments sum to {}{some}", fact(), missed.certain)
             };
-            match whole.marks.has_finals() {
+            match input.marks.has_finals() {
                 true => findings.found("wrong-total", || Example::new([read.at], reason()).on(key)),
-                false => findings.doubt(|| format!("{}; {NOT_FINAL}", reason())),
+                false => findings.inconclusive(|| format!("{}; {NOT_FINAL}", reason())),
             }
         }
     }
@@ -189,7 +194,7 @@ impl Counter {
             _ => settled().max_by_key(|read| read.value),
         };
         if let Some(high) = high.filter(|high| low.value < high.value) {
-            findings.doubt(|| {
+            findings.inconclusive(|| {
                 format!(
                     "process {}'s last read returned {}, but a final read of process {} returned {}, so {NOT_CONVERGED}", low.process, low.value, high.process, high.value
                 )

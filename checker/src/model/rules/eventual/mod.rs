@@ -93,7 +93,7 @@ fn no_final_read(marks: &Marks, findings: &mut Findings) {
         true => "no final read that began after the last update completed",
         false => "no read began after the last update had returned",
     };
-    findings.doubt(|| format!("{which}, so the final state is unknown"));
+    findings.inconclusive(|| format!("{which}, so the final state is unknown"));
 }
 
 /// An indeterminate update may take effect at any time, even during the final reads, so a disagreement about it is not

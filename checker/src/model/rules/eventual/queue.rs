@@ -8,8 +8,8 @@ use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use crate::model::lower::{BadCall, inserts_nil, no_such};
 use crate::model::rules::table::{Objects, Table};
-use crate::model::rules::{Example, Findings, RuleReport, Source, Stop, Whole};
-use crate::model::why::{deed, value};
+use crate::model::rules::{Example, Findings, RuleInput, RuleReport, Source, Stop};
+use crate::model::why::{describe_call, value};
 
 enum Op<'a> {
     Insert(&'a Datum),
@@ -64,30 +64,30 @@ struct Queue {
     excused: Vec<u32>,
 }
 
-pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<RuleReport, Stop> {
     let figures = ["acknowledged", "removed", "recovered", "duplicated"];
     let mut findings = Findings::new(&figures, &["lost", "unexpected"]);
     let (mut queues, mut bytes) = (Objects::<Queue>::default(), 0);
-    whole.calls.each(|at, call| {
+    input.calls.each(|at, call| {
         if let Some(op) = op(call).map_err(|why| BadCall::of(at, call, why))? {
             let queue = queues.entry(&call.key);
             bytes -= queue.elements.bytes();
             queue.note(at, call, &op);
             bytes += queue.elements.bytes();
         }
-        Ok(whole.budget.spend(bytes)?)
+        Ok(input.budget.spend(bytes)?)
     })?;
     for (_, queue) in &mut queues.list {
         queue.settle(None);
         queue.count(&mut findings);
-        queue.report_unexpected(whole.calls, &mut findings);
+        queue.report_unexpected(input.calls, &mut findings);
     }
     if queues.list.iter().any(|(_, queue)| queue.missing > 0) {
-        whole.calls.each(|at, call| {
+        input.calls.each(|at, call| {
             if let (Ok(Some(Op::Insert(_))), Outcome::Ok) = (op(call), call.outcome) {
-                (queues.entry(&call.key)).report_missing(whole.calls, at, call, &mut findings);
+                (queues.entry(&call.key)).report_missing(input.calls, at, call, &mut findings);
             }
-            Ok(whole.budget.spend(0)?)
+            Ok(input.budget.spend(0)?)
         })?;
     }
     Ok(findings.report(queues.list.len()))
@@ -173,17 +173,17 @@ impl Queue {
         let fact = || {
             format!(
                 "{} was acknowledged, but {} was never dequeued",
-                deed(enqueue),
+                describe_call(enqueue),
                 name()
             )
         };
         match (self.empty).filter(|(_, start_ns, _)| self.last_insertion_ns < Some(*start_ns)) {
-            None => findings.doubt(|| {
+            None => findings.inconclusive(|| {
                 let fact = fact();
                 format!("{fact}; but no op found the queue empty after the last enqueue, so it may still be there")
             }),
             Some(_) if self.missing <= hidden => {
-                findings.doubt(|| format!("{}; but an indeterminate dequeue may have removed it", fact()));
+                findings.inconclusive(|| format!("{}; but an indeterminate dequeue may have removed it", fact()));
             }
             Some(_) if self.reported <= hidden => self.excused.push(at),
             Some((empty, ..)) => findings.found("lost", || {

@@ -88,7 +88,7 @@ impl Readers {
         }
         let abandoned = self.objects.values().filter_map(Object::abandoned).min();
         if let Some(process) = abandoned {
-            findings.doubt(|| {
+            findings.inconclusive(|| {
                 format!(
                     "process {process}'s final read did not succeed, so the final state of its replica is unknown; \
                      repeat each final read until it succeeds"

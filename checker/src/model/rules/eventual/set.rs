@@ -3,47 +3,47 @@
 use super::readers::Readers;
 use super::{Finals, NOT_CONVERGED, NOT_FINAL, ROLLED_BACK, interval, no_final_read};
 use crate::call::{Call, Datum};
-use crate::model::lower::{BadCall, Symbols, answer, may_have_happened};
+use crate::model::lower::{BadCall, Symbols, may_have_happened, ok_result};
 use crate::model::rules::table::{Objects, OptionalCall, Table};
-use crate::model::rules::{Example, Findings, RuleReport, Source, Stop, Whole};
+use crate::model::rules::{Example, Findings, RuleInput, RuleReport, Source, Stop};
 use crate::model::set::{self, is_addition, is_read};
-use crate::model::why::{deed, value};
+use crate::model::why::{describe_call, value};
 
 const UNSUPPORTED: &str = "the final state of a set can be checked only with `add` and `read` of the whole set, because \
     removals may overtake additions";
 
-pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<RuleReport, Stop> {
     let figures = ["added", "acknowledged", "recovered"];
     let mut findings = Findings::new(&figures, &["lost", "missing", "unexpected", "duplicated"]);
     let (mut sets, mut symbols, mut bytes) = (Objects::<Set>::default(), Symbols::new(), 0);
     let mut readers = Readers::default();
-    whole.calls.each(|at, call| {
-        readers.note(whole.marks, call, is_read(&call.f));
+    input.calls.each(|at, call| {
+        readers.note(input.marks, call, is_read(&call.f));
         let bad = |why| BadCall::of(at, call, why);
         if is_addition(&call.f) && may_have_happened(call) {
             let set = sets.entry(&call.key);
             bytes -= set.elements.bytes();
             set.add(at, call);
             bytes += set.elements.bytes();
-            set.finals.note_update(whole.marks, call);
-        } else if is_read(&call.f) && answer(call).is_some() {
-            sets.entry(&call.key).finals.note_read(whole.marks, at, call, ());
+            set.finals.note_update(input.marks, call);
+        } else if is_read(&call.f) && ok_result(call).is_some() {
+            sets.entry(&call.key).finals.note_read(input.marks, at, call, ());
         } else if set::op(call, &mut symbols).map_err(bad)?.is_some() {
             return Err(bad(UNSUPPORTED.to_owned()).into());
         }
-        Ok(whole.budget.spend(bytes)?)
+        Ok(input.budget.spend(bytes)?)
     })?;
     let is_complete = readers.check(&mut findings);
     for (_, set) in &mut sets.list {
         set.is_complete = is_complete;
-        set.finals.finish(whole.marks);
+        set.finals.finish(input.marks);
         set.find_due_reads();
     }
-    whole.calls.each(|at, call| {
-        if let Some(result) = answer(call).filter(|_| is_read(&call.f)) {
+    input.calls.each(|at, call| {
+        if let Some(result) = ok_result(call).filter(|_| is_read(&call.f)) {
             let elements = set::elements(call, result).map_err(|why| BadCall::of(at, call, why))?;
             let set = sets.entry(&call.key);
-            whole
+            input
                 .budget
                 .spend_steps(1 + elements.len(), set.elements.bytes())?;
             set.read(at, call, &elements, &mut findings);
@@ -51,10 +51,10 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
         Ok(())
     })?;
     for (key, set) in &sets.list {
-        set.report(whole, key.as_ref(), &mut findings);
+        set.report(input, key.as_ref(), &mut findings);
     }
     if sets.list.is_empty() {
-        no_final_read(whole.marks, &mut findings);
+        no_final_read(input.marks, &mut findings);
     }
     Ok(findings.report(sets.list.len()))
 }
@@ -151,10 +151,10 @@ impl Set {
         }
     }
 
-    fn report(&self, whole: &Whole<'_, impl Source>, key: Option<&Datum>, findings: &mut Findings) {
+    fn report(&self, input: &RuleInput<'_, impl Source>, key: Option<&Datum>, findings: &mut Findings) {
         let (reads, settled) = (&self.finals.reads, &self.finals.settled);
         if settled.is_empty() {
-            no_final_read(whole.marks, findings);
+            no_final_read(input.marks, findings);
         }
         let (mut added, mut acknowledged, mut recovered) = (0, 0, 0);
         // Additions, each with a read that lacks its element.
@@ -185,8 +185,8 @@ impl Set {
         for (add, read, shown) in lacking {
             let read = &reads[read as usize];
             let reason = |which: &str| {
-                let (who, add) = (&read.process, whole.calls.call(add));
-                let (element, adder) = (value(&add.argument), deed(&add));
+                let (who, add) = (&read.process, input.calls.call(add));
+                let (element, adder) = (value(&add.argument), describe_call(&add));
                 let others = match shown {
                     0 => "no final read has it".to_owned(),
                     1 => "another read has it".to_owned(),
@@ -196,18 +196,18 @@ impl Set {
                     "process {who}'s {which} read lacks {element}, though {adder} had returned before it began; {others}"
                 )
             };
-            if whole.marks.has_finals() {
+            if input.marks.has_finals() {
                 let kind = if shown == 0 { "lost" } else { "missing" };
                 findings.found(kind, || Example::new([add, read.at], reason("final")).on(key));
             } else {
-                findings.doubt(|| format!("{}; {NOT_FINAL}", reason("last")));
+                findings.inconclusive(|| format!("{}; {NOT_FINAL}", reason("last")));
             }
         }
-        self.report_vanished(whole, key, &vanished, findings);
+        self.report_vanished(input, key, &vanished, findings);
         if let Some((add, read)) = disputed.into_iter().min() {
-            findings.doubt(|| {
-                let (who, add) = (&reads[read].process, whole.calls.call(add));
-                let (element, adder) = (value(&add.argument), deed(&add));
+            findings.inconclusive(|| {
+                let (who, add) = (&reads[read].process, input.calls.call(add));
+                let (element, adder) = (value(&add.argument), describe_call(&add));
                 format!(
                     "process {who}'s last read lacks {element}, which another final read has from {adder}, whose outcome is unknown, so {NOT_CONVERGED}"
                 )
@@ -219,7 +219,7 @@ impl Set {
     /// store may roll back an update that it has not acknowledged.
     fn report_vanished(
         &self,
-        whole: &Whole<'_, impl Source>,
+        input: &RuleInput<'_, impl Source>,
         key: Option<&Datum>,
         vanished: &[(u32, u32)],
         findings: &mut Findings,
@@ -228,14 +228,14 @@ impl Set {
             return;
         };
         let reason = || {
-            let (who, element) = (whole.calls.who(observed), value(&whole.calls.call(add).argument));
+            let (who, element) = (input.calls.who(observed), value(&input.calls.call(add).argument));
             format!("{who} read {element}, but no later final read has it")
         };
-        if self.is_broadcast && self.is_complete && whole.marks.has_finals() {
+        if self.is_broadcast && self.is_complete && input.marks.has_finals() {
             let example = || Example::new([add, observed, last.at], reason()).on(key);
             findings.found_many("lost", vanished.len() as u64, example);
         } else if self.is_broadcast {
-            findings.doubt(|| format!("{}, so {NOT_CONVERGED}", reason()));
+            findings.inconclusive(|| format!("{}, so {NOT_CONVERGED}", reason()));
         } else {
             findings.warn(ROLLED_BACK);
         }

@@ -11,8 +11,8 @@ pub(super) enum Limit {
 }
 
 impl From<Spent> for Limit {
-    fn from(spent: Spent) -> Self {
-        Self::Spent(spent)
+    fn from(exceeded: Spent) -> Self {
+        Self::Spent(exceeded)
     }
 }
 

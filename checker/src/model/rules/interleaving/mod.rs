@@ -14,11 +14,11 @@ use rustc_hash::FxHashMap;
 
 use self::search::{Outcome, search};
 use self::state::{Condition, Problem, Step, UNBOUNDED};
-use super::{Example, Findings, RuleReport, Stop, Whole};
+use super::{Example, Findings, RuleInput, RuleReport, Stop};
 use crate::budget::{Budget, Spent};
 use crate::model::lower::Named;
 use crate::model::register::{Op, Register};
-use crate::model::why::deed;
+use crate::model::why::describe_call;
 
 /// The steps of a search in the first round. They double in each round.
 const STEPS_MIN: u64 = 20_000;
@@ -26,21 +26,21 @@ const STEPS_PER_OP: u64 = 20;
 /// The step limit cannot overflow within this many rounds, and no search gets that far.
 const ROUNDS_MAX: u32 = 24;
 
-pub(super) fn check(whole: &Whole<'_>, shrink_time: Duration) -> Result<RuleReport, Stop> {
-    let (problem, calls) = lower(whole)?;
+pub(super) fn check(input: &RuleInput<'_>, shrink_time: Duration) -> Result<RuleReport, Stop> {
+    let (problem, calls) = lower(input)?;
     let mut findings = Findings::new(&[], &["no-interleaving"]);
-    match decide(&problem, &whole.budget)? {
+    match decide(&problem, &input.budget)? {
         Ok(order) if problem.is_explained_by(&order) => {}
-        Ok(_) => findings.doubt(|| "the search returned a wrong order: this is a bug in the checker; please report it with this history".to_owned()),
+        Ok(_) => findings.inconclusive(|| "the search returned a wrong order: this is a bug in the checker; please report it with this history".to_owned()),
         Err(kept) => {
-            let kept = shrink(&problem, kept, &whole.budget.within(shrink_time));
+            let kept = shrink(&problem, kept, &input.budget.within(shrink_time));
             let observes = |op: &&u32| problem.steps[**op as usize].condition != Condition::Always;
             let observers: Vec<&u32> = kept.iter().filter(observes).collect();
             let culprit = calls[**observers.last().expect("writes alone have an order") as usize];
             let shown = problem.project(&kept).1.into_iter().map(|op| calls[op as usize]);
             let reason = format!(
                 "no interleaving that keeps the order of each process explains {}{}",
-                deed(&whole.calls.calls[culprit as usize]),
+                describe_call(&input.calls.calls[culprit as usize]),
                 if observers.len() > 1 { " together with the other results shown" } else { "" }
             );
             findings.found("no-interleaving", || Example {
@@ -53,13 +53,13 @@ pub(super) fn check(whole: &Whole<'_>, shrink_time: Duration) -> Result<RuleRepo
 }
 
 /// The problem, and the call of each of its steps.
-fn lower(whole: &Whole<'_>) -> Result<(Problem, Vec<u32>), Stop> {
-    let (calls, parts) = (&whole.calls.calls, Register::parts(whole.calls)?);
+fn lower(input: &RuleInput<'_>) -> Result<(Problem, Vec<u32>), Stop> {
+    let (calls, parts) = (&input.calls.calls, Register::parts(input.calls)?);
     let mut values: FxHashMap<(u32, u32), u32> = (0..parts.len() as u32).map(|key| ((key, 0), key)).collect();
     let (mut processes, mut steps) = (FxHashMap::default(), BTreeMap::new());
     let rank = |time_ns: u64| calls.partition_point(|call| call.invoked_ns <= time_ns) as u32;
     for (key, part) in (0..).zip(&parts) {
-        whole.budget.spend_steps(part.ops.len(), 0)?;
+        input.budget.spend_steps(part.ops.len(), 0)?;
         let mut number = |value: u32| {
             let next = values.len() as u32;
             *values.entry((key, value)).or_insert(next)
@@ -201,16 +201,16 @@ impl Problem {
     /// A weaker problem, and the origin of its steps. It has the `kept` operations, which are sorted, and all writes that may satisfy
     /// their conditions.
     fn project(&self, kept: &[u32]) -> (Self, Vec<u32>) {
-        let (mut is_wanted, mut wants_any) = (vec![false; self.values], vec![false; self.keys]);
+        let (mut is_value_needed, mut needs_any) = (vec![false; self.values], vec![false; self.keys]);
         for step in kept.iter().map(|op| &self.steps[*op as usize]) {
             match step.condition {
-                Condition::Holds(value) => is_wanted[value as usize] = true,
-                Condition::Lacks(_) => wants_any[step.key as usize] = true,
+                Condition::Holds(value) => is_value_needed[value as usize] = true,
+                Condition::Lacks(_) => needs_any[step.key as usize] = true,
                 Condition::Always => {}
             }
         }
         let weaken = |(op, step): (u32, &Step)| {
-            let is_needed = |value: u32| is_wanted[value as usize] || wants_any[step.key as usize];
+            let is_needed = |value: u32| is_value_needed[value as usize] || needs_any[step.key as usize];
             let condition = match kept.binary_search(&op) {
                 Ok(_) => step.condition,
                 Err(_) => step.writes.is_some_and(is_needed).then_some(Condition::Always)?,

@@ -290,12 +290,12 @@ impl<'a> State<'a> {
     /// The writes that can come next, each with its priority. Lower is more urgent.
     pub(super) fn choices(&self) -> Vec<(u64, u32)> {
         let (heads, horizon) = self.heads();
-        let (mut choices, mut wanted) = (Vec::new(), Vec::new());
+        let (mut choices, mut needed) = (Vec::new(), Vec::new());
         for op in heads {
             let step = &self.steps[op as usize];
             match step.condition {
                 _ if self.is_enabled(step) => choices.push((self.priority(step), op)),
-                Condition::Holds(value) => wanted.push(value),
+                Condition::Holds(value) => needed.push(value),
                 Condition::Always | Condition::Lacks(_) => {}
             }
         }
@@ -303,14 +303,14 @@ impl<'a> State<'a> {
         let after =
             |&&(start, value, _): &&(u32, u32, u32)| self.awaited.range((start, value + 1, 0)..).next();
         let awaited = successors(self.awaited.first(), after).take_while(|(start, ..)| *start <= horizon);
-        wanted.extend(awaited.map(|(_, value, _)| *value));
+        needed.extend(awaited.map(|(_, value, _)| *value));
         for (wait, _) in self.readers.range((Wait::Key(0), 0)..) {
             let is_of_key = |op: u32| *wait == Wait::Key(self.steps[op as usize].key);
-            wanted.extend(self.optional.iter().filter(|it| is_of_key(it.2)).map(|it| it.0));
+            needed.extend(self.optional.iter().filter(|it| is_of_key(it.2)).map(|it| it.0));
         }
         // An optional write can be delayed until an operation waits for it.
         let mut visited = BTreeSet::new();
-        while let Some(value) = wanted.pop() {
+        while let Some(value) = needed.pop() {
             if !visited.insert(value) {
                 continue;
             }
@@ -318,7 +318,7 @@ impl<'a> State<'a> {
                 let step = &self.steps[op as usize];
                 match step.condition {
                     _ if self.is_enabled(step) => choices.push((self.priority(step), op)),
-                    Condition::Holds(expected) => wanted.push(expected),
+                    Condition::Holds(expected) => needed.push(expected),
                     Condition::Always | Condition::Lacks(_) => {}
                 }
             }

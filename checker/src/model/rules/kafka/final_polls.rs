@@ -53,7 +53,7 @@ impl FinalPolls {
                     .is_some_and(|start_ns| message.last_polled_ns < *start_ns)
             {
                 findings.count("unseen", 1);
-                findings.doubt(|| {
+                findings.inconclusive(|| {
                     format!(
                         "the final polls did not return {}, which an earlier poll did, so the end of a log may be lost",
                         logs.describe(number)

@@ -41,7 +41,7 @@ impl Message {
     }
 }
 
-const NOT_THERE: &str = "should not be there";
+const ABSENT: &str = "should not be there";
 
 /// The memory of a message with its position in a log, or of a further offset.
 const BYTES_PER_MESSAGE: usize = size_of::<Message>() + size_of::<(i64, u32)>();
@@ -139,11 +139,11 @@ impl Logs {
         }
         match message.sender.get() {
             Some(sender) if message.sends == 0 => findings.found("aborted", || {
-                let reason = format!("{}, though {} of it had failed", fact(NOT_THERE), own(sender));
+                let reason = format!("{}, though {} of it had failed", fact(ABSENT), own(sender));
                 Example::new([sender, at], reason)
             }),
             None => findings.found("unexpected", || {
-                Example::new([at], fact(NOT_THERE) + ", but it was never sent")
+                Example::new([at], fact(ABSENT) + ", but it was never sent")
             }),
             Some(sender) if poll.end_ns() < Some(message.sent_ns) => findings.found("unexpected", || {
                 let reason = format!(

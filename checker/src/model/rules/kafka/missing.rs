@@ -76,7 +76,7 @@ impl Missing {
             }
             if message.acknowledged.get().is_some() && message.is_seen && is_polled == 0 {
                 findings.count("unseen", 1);
-                findings.doubt(|| {
+                findings.inconclusive(|| {
                     let message = logs.describe(number);
                     format!("no successful poll returned the committed {message}, so it may be lost; poll every log again from its beginning")
                 });
@@ -118,7 +118,7 @@ impl Missing {
                 format!("{described} {what}: {evidence}, but no poll returned it, though {skip}")
             };
             let is_acknowledged = message.acknowledged.get().is_some();
-            let excuse = match passed.is_some() || scan.is_some() {
+            let explanation = match passed.is_some() || scan.is_some() {
                 false if !is_acknowledged => "that consumer may have started after it",
                 false if self.hidden_ns >= Some(unseen.sent_ns) => {
                     "a poll that did not succeed may have consumed it"
@@ -131,11 +131,11 @@ impl Missing {
                 }
             };
             findings.count("unseen", 1);
-            findings.doubt(|| format!("{}; but {excuse}", describe("may be lost")));
+            findings.inconclusive(|| format!("{}; but {explanation}", describe("may be lost")));
         }
         findings.count("unseen", tail.len() as u64);
         if let Some(first) = tail.first() {
-            findings.doubt(|| {
+            findings.inconclusive(|| {
                 let others = match tail.len() - 1 {
                     0 => String::new(),
                     more => format!(" or {more} more"),

@@ -18,7 +18,7 @@ mod sends;
 mod steps;
 mod transactions;
 
-use super::{Findings, RuleReport, Source, Stop, Whole};
+use super::{Findings, RuleInput, RuleReport, Source, Stop};
 use crate::call::Call;
 use crate::history::Outcome;
 use crate::model::lower::BadCall;
@@ -74,27 +74,27 @@ impl Summary {
 }
 
 /// Makes three passes: over the sends, over the polled messages, and over what each consumer skipped.
-pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
-    let (calls, mut findings) = (whole.calls, Findings::new(&FIGURES, &KINDS));
+pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<RuleReport, Stop> {
+    let (calls, mut findings) = (input.calls, Findings::new(&FIGURES, &KINDS));
     let (mut logs, mut sends, mut summary) = (Logs::default(), Sends::default(), Summary::default());
-    pass(whole, |at, call, steps| {
+    pass(input, |at, call, steps| {
         summary.note(call, steps);
         sends.note(calls, (at, call), steps, &mut logs, &mut findings);
         logs.bytes()
     })?;
     let mut dependencies = Dependencies::new(summary.has_mixed_calls);
-    pass(whole, |at, call, steps| {
+    pass(input, |at, call, steps| {
         dependencies.note_call(at, call);
         logs.poll(calls, (at, call), steps, &mut dependencies, &mut findings);
         logs.bytes() + dependencies.bytes()
     })?;
-    dependencies.find_cycles(whole, &mut findings)?;
+    dependencies.find_cycles(input, &mut findings)?;
     sends.finish(calls, &dependencies, &mut logs, &mut findings);
     logs.sort(calls, &mut findings);
     let mut consumers = Consumers::new(&logs, summary.has_subscriptions);
     let (mut missing, mut final_polls) = (Missing::default(), FinalPolls::default());
     let mut real_time = RealTime::default();
-    pass(whole, |at, call, steps| {
+    pass(input, |at, call, steps| {
         let has_committed = dependencies.proof_of_commit(at).is_some();
         real_time.check(
             calls,
@@ -104,10 +104,10 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
             &mut findings,
         );
         transactions::find_reordered_sends((at, call), steps, &logs, &mut findings);
-        consumers.follow(whole.marks, (at, call), steps, &mut logs, &mut findings);
+        consumers.follow(input.marks, (at, call), steps, &mut logs, &mut findings);
         missing.note((at, call), steps, &logs, &dependencies);
         if Some(call.invoked_ns) > summary.last_send_ns {
-            final_polls.note(whole.marks, call, steps);
+            final_polls.note(input.marks, call, steps);
         }
         logs.bytes()
     })?;
@@ -124,13 +124,13 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
 
 /// Visits each call with its steps. `visit` returns the memory in use.
 fn pass(
-    whole: &Whole<'_, impl Source>,
+    input: &RuleInput<'_, impl Source>,
     mut visit: impl FnMut(u32, &Call, &[Step<'_>]) -> usize,
 ) -> Result<(), Stop> {
-    whole.calls.each(|at, call| {
+    input.calls.each(|at, call| {
         let steps = steps(call).map_err(|why| BadCall::of(at, call, why))?;
         let bytes = visit(at, call, &steps);
-        Ok(whole
+        Ok(input
             .budget
             .spend_steps(1 + steps.iter().map(Step::messages).sum::<usize>(), bytes)?)
     })

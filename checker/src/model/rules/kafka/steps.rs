@@ -54,24 +54,28 @@ pub(super) fn steps(call: &Call) -> Result<Vec<Step<'_>>, String> {
     let result = call
         .answer
         .as_ref()
-        .filter(|answer| answer.as_sequence().is_some());
-    let whole = result.unwrap_or(&call.argument);
-    let bad = || wrong_value(call, EXPECTED, whole);
-    let asked = call.argument.as_sequence().unwrap_or_default();
+        .filter(|response| response.as_sequence().is_some());
+    let recorded = result.unwrap_or(&call.argument);
+    let bad = || wrong_value(call, EXPECTED, recorded);
+    let requested = call.argument.as_sequence().unwrap_or_default();
     let mut steps = Vec::new();
-    for (at, step) in whole.as_sequence().ok_or_else(bad)?.iter().enumerate() {
+    for (at, step) in recorded.as_sequence().ok_or_else(bad)?.iter().enumerate() {
         let step = step.as_sequence().ok_or_else(bad)?;
         let (f, rest) = step.split_first().ok_or_else(bad)?;
         steps.push(match (f.as_name(), rest) {
             (Some("send"), [log, sent]) => {
-                let asked = asked.get(at).and_then(|asked| asked.as_sequence()?.get(2));
-                let (offset, message) = match (sent.as_sequence(), asked) {
-                    (Some([offset, message]), Some(asked)) if message == asked => (place(offset), message),
-                    (_, Some(asked)) if sent == asked => (None, sent),
+                let requested = requested
+                    .get(at)
+                    .and_then(|requested| requested.as_sequence()?.get(2));
+                let (offset, message) = match (sent.as_sequence(), requested) {
+                    (Some([offset, message]), Some(requested)) if message == requested => {
+                        (place(offset), message)
+                    }
+                    (_, Some(requested)) if sent == requested => (None, sent),
                     (Some([offset, message]), None) => (place(offset), message),
                     (_, None) => (None, sent),
-                    (_, Some(asked)) => {
-                        return Err(format!("a send of {asked} was completed by one of {sent}"));
+                    (_, Some(requested)) => {
+                        return Err(format!("a send of {requested} was completed by one of {sent}"));
                     }
                 };
                 let log = name(log);

@@ -5,7 +5,7 @@
 use rustc_hash::FxHashMap;
 
 use super::log::{Logs, Message};
-use super::{Step, Whole, who};
+use super::{RuleInput, Step, who};
 use crate::call::Call;
 use crate::history::Outcome;
 use crate::model::rules::{Example, Findings, Source, Stop};
@@ -83,10 +83,10 @@ impl Dependencies {
     /// Finds circular information flow (G1c): a transaction commits after those that it polled, and before it returns.
     pub(super) fn find_cycles(
         &self,
-        whole: &Whole<'_, impl Source>,
+        input: &RuleInput<'_, impl Source>,
         findings: &mut Findings,
     ) -> Result<(), Stop> {
-        let (calls, count) = (whole.calls, self.readers.len());
+        let (calls, count) = (input.calls, self.readers.len());
         let mut waiting = vec![0_u32; count];
         self.readers
             .iter()
@@ -123,7 +123,7 @@ impl Dependencies {
                 });
             }
             for reader in &self.readers[sender as usize] {
-                whole.budget.spend(0)?;
+                input.budget.spend(0)?;
                 if earliest_ns > bounds[*reader as usize].0 {
                     bounds[*reader as usize] = (earliest_ns, Some(sender));
                 }

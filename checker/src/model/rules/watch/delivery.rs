@@ -95,12 +95,12 @@ impl Delivery {
     pub(super) fn check(mut self, timeline: &Timeline, has_finals: bool, findings: &mut Findings) {
         if let Some(revision) = self.acknowledged.filter(|_| has_finals) {
             if self.finally_received < Some(revision) {
-                findings.doubt(|| {
+                findings.inconclusive(|| {
                     format!("no final watch returned the acknowledged revision {revision}, so the last changes may be lost")
                 });
             }
             if let Some((process, _)) = self.resumes_at.iter().find(|(_, next)| **next <= revision) {
-                findings.doubt(|| {
+                findings.inconclusive(|| {
                     format!(
                         "the final watches of process {process} did not return the acknowledged revision \
                          {revision}, so its server may have stopped delivering changes; watch until it arrives"
@@ -120,7 +120,7 @@ impl Delivery {
         let mut revisions = timeline.entries.iter().map(|entry| entry.change.revision);
         let is_unchecked = |it: &i64| Some(*it) >= self.compacted && is_skipped(*it) && !is_received(*it);
         if let Some(revision) = revisions.find(is_unchecked) {
-            findings.doubt(|| {
+            findings.inconclusive(|| {
                 format!(
                     "no watcher received revision {revision}, because watches were cancelled for a compaction \
                      that no client requested; turn off automatic compaction"
@@ -128,7 +128,7 @@ impl Delivery {
             });
         }
         if let Some(oldest) = self.oldest.filter(|oldest| *oldest > next) {
-            findings.doubt(|| {
+            findings.inconclusive(|| {
                 format!(
                     "a watch was cancelled for a compaction at revision {oldest}, but no op shows a revision after \
                      {known}; if other clients write to the store, record their updates"
@@ -136,7 +136,8 @@ impl Delivery {
             });
         }
         if self.delivered.is_none() && self.earliest.is_some_and(|from| Some(from) <= self.acknowledged) {
-            findings.doubt(|| "no watch returned any change; watch until the changes arrive".to_owned());
+            findings
+                .inconclusive(|| "no watch returned any change; watch until the changes arrive".to_owned());
         }
     }
 }

@@ -4,7 +4,7 @@ use rustc_hash::FxHashMap;
 
 use crate::call::{Call, Datum};
 use crate::codec::Placeholders;
-use crate::model::lower::{answer, int, wrong_value};
+use crate::model::lower::{int, ok_result, wrong_value};
 
 /// The number that stands for a key.
 pub(super) type Key = u32;
@@ -84,12 +84,12 @@ impl Keys {
 
     /// The change that a successful `put` or `delete` made. The delete of an absent key makes none.
     pub(super) fn acknowledged(&mut self, call: &Call) -> Result<Option<Change>, String> {
-        let Some(answer) = answer(call) else {
+        let Some(result) = ok_result(call) else {
             return Ok(None);
         };
-        match (&*call.f, triple(call, answer)?) {
+        match (&*call.f, triple(call, result)?) {
             ("delete", [Datum::Nil, ..]) => Ok(None),
-            _ => self.change(call, answer).map(Some),
+            _ => self.change(call, result).map(Some),
         }
     }
 
@@ -103,7 +103,7 @@ impl Keys {
                     .to_owned(),
             );
         }
-        match answer(call) {
+        match ok_result(call) {
             Some(events) => self.events(call, from, events).map(Some),
             // The value of an unsuccessful watch may instead be its argument or its error.
             None => Ok(call
@@ -113,9 +113,9 @@ impl Keys {
         }
     }
 
-    fn events(&mut self, call: &Call, from: i64, answer: &Datum) -> Result<Received, String> {
+    fn events(&mut self, call: &Call, from: i64, result: &Datum) -> Result<Received, String> {
         let events =
-            (answer.elements()).ok_or_else(|| wrong_value(call, "a list of [revision key value]", answer))?;
+            (result.elements()).ok_or_else(|| wrong_value(call, "a list of [revision key value]", result))?;
         let mut received = Received {
             from,
             changes: Vec::with_capacity(events.len()),

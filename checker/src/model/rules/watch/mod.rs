@@ -17,7 +17,7 @@ use std::mem::discriminant;
 use rustc_hash::FxHashSet;
 
 use super::table::{OptionalCall, Table};
-use super::{Example, Findings, RuleReport, RuleVerdict, Source, Stop, Whole};
+use super::{Example, Findings, RuleInput, RuleReport, RuleVerdict, Source, Stop};
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use crate::model::lower::{BadCall, no_such};
@@ -25,7 +25,7 @@ use delivery::Delivery;
 use events::{Change, Key, Keys, Received};
 use timeline::{Entry, Timeline};
 
-pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleReport, Stop> {
+pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(
         &[
             "changes",
@@ -48,22 +48,22 @@ pub(in crate::model) fn check(whole: &Whole<'_, impl Source>) -> Result<RuleRepo
             "progress-went-back",
         ],
     );
-    let (calls, mut watched) = (whole.calls, Watched::default());
+    let (calls, mut watched) = (input.calls, Watched::default());
     let mut scopes = Scopes::default();
     calls.each(|at, call| {
         scopes.note(at, call);
-        let recorded = watched.record(whole, at, call, &mut findings);
+        let recorded = watched.record(input, at, call, &mut findings);
         recorded.map_err(|why| BadCall::of(at, call, why))?;
-        Ok(whole.budget.spend(watched.bytes())?)
+        Ok(input.budget.spend(watched.bytes())?)
     })?;
     watched.order_changes(calls, &mut findings);
     findings.count("changes", watched.timeline.entries.len() as u64);
     calls.each(|at, call| {
         let steps = watched.check_call(calls, at, call, &mut findings);
         let steps = steps.map_err(|why| BadCall::of(at, call, why))?;
-        Ok(whole.budget.spend_steps(steps, watched.bytes())?)
+        Ok(input.budget.spend_steps(steps, watched.bytes())?)
     })?;
-    (watched.delivery).check(&watched.timeline, whole.marks.has_finals(), &mut findings);
+    (watched.delivery).check(&watched.timeline, input.marks.has_finals(), &mut findings);
     watched.timeline.check(calls, &watched.keys, &mut findings);
     let report = findings.report(1);
     if let RuleVerdict::Invalid(violation) = &report.verdict
@@ -167,7 +167,7 @@ impl Watched {
 
     fn record(
         &mut self,
-        whole: &Whole<'_, impl Source>,
+        input: &RuleInput<'_, impl Source>,
         at: u32,
         call: &Call,
         findings: &mut Findings,
@@ -180,7 +180,7 @@ impl Watched {
                     (Outcome::Info, _) => self.delivery.indeterminate += 1,
                     (Outcome::Ok, Some(change)) => {
                         self.delivery.acknowledged = self.delivery.acknowledged.max(Some(change.revision));
-                        self.note(whole.calls, change, at, findings);
+                        self.note(input.calls, change, at, findings);
                     }
                 }
                 let updates = self.updates.entry(key, &datum(value));
@@ -191,7 +191,7 @@ impl Watched {
             }
             "watch" => {
                 let received = self.keys.received(call)?;
-                (self.delivery).note_watch(call, whole.marks.is_final(call), received.as_ref());
+                (self.delivery).note_watch(call, input.marks.is_final(call), received.as_ref());
                 let Some(received) = received else {
                     return Ok(());
                 };
@@ -199,7 +199,7 @@ impl Watched {
                 findings.count("progress-notifications", received.progress.len() as u64);
                 findings.count("cancellations", received.compacted.is_some().into());
                 for change in received.changes {
-                    self.note(whole.calls, change, at, findings);
+                    self.note(input.calls, change, at, findings);
                 }
             }
             "compact" if call.outcome == Outcome::Fail => {}

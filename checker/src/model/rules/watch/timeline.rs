@@ -16,7 +16,7 @@ const UNOBSERVED: &str = "the results of some deletes depend on indeterminate up
     watch every revision before it is compacted";
 
 /// A time, and the call that began or ended then.
-type Moment = (u64, u32);
+type Timestamp = (u64, u32);
 
 /// A known change.
 pub(super) struct Entry {
@@ -28,7 +28,7 @@ pub(super) struct Entry {
     is_acknowledged: bool,
     /// The bounds of the time at which it happened.
     start_ns: u64,
-    end: Moment,
+    end: Timestamp,
 }
 
 impl Entry {
@@ -77,9 +77,9 @@ fn around(positions: &[usize], position: usize) -> (Option<usize>, Option<usize>
 pub(super) struct Timeline {
     pub(super) entries: Vec<Entry>,
     /// The starts of the indeterminate updates, by key and value.
-    indeterminate: BTreeMap<(Key, Option<i64>), Vec<Moment>>,
+    indeterminate: BTreeMap<(Key, Option<i64>), Vec<Timestamp>>,
     /// The end, the start and the key of each delete that found no key.
-    misses: Vec<(Moment, u64, Key)>,
+    misses: Vec<(Timestamp, u64, Key)>,
     /// The revisions whose changes are all known.
     covered: Revisions,
     /// The end of each watch, and the last revision that it received.
@@ -137,7 +137,7 @@ impl Timeline {
     }
 
     /// Records that the changes up to the last revision of a watch had happened by its end.
-    pub(super) fn note_watch(&mut self, end: Moment, received: &Received) {
+    pub(super) fn note_watch(&mut self, end: Timestamp, received: &Received) {
         let Some(last) = received.last_revision() else {
             return;
         };
@@ -158,13 +158,13 @@ impl Timeline {
         self.check_deletes(calls, keys, &mut by_key, findings);
         let hidden_deletes = self.check_misses(calls, &mut by_key, findings);
         let hidden_puts: usize = by_key.values().map(|it| it.needed_puts.len()).sum();
-        let overlaps_put = |&((end_ns, _), start_ns, key): &(Moment, u64, Key)| {
+        let overlaps_put = |&((end_ns, _), start_ns, key): &(Timestamp, u64, Key)| {
             let puts = &by_key[&key].needed_puts;
             let next = puts.get(puts.partition_point(|(_, deleted_ns)| *deleted_ns < start_ns));
             next.is_some_and(|(put_ns, _)| *put_ns <= end_ns)
         };
         if hidden_deletes > 0 && hidden_deletes + hidden_puts > 1 || self.misses.iter().any(overlaps_put) {
-            findings.doubt(|| UNOBSERVED.to_owned());
+            findings.inconclusive(|| UNOBSERVED.to_owned());
         }
     }
 

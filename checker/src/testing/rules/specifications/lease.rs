@@ -60,8 +60,8 @@ fn the_rule_agrees_with_some_time_of_expiry() {
     };
     compare(
         history,
-        |_, _, answer| {
-            if let Datum::Bool(is_held) = answer {
+        |_, _, result| {
+            if let Datum::Bool(is_held) = result {
                 *is_held ^= true;
             }
         },

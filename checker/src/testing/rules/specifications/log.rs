@@ -72,9 +72,9 @@ fn as_steps(call: &Call) -> Call {
 fn the_rule_agrees_with_a_log() {
     compare(
         |choices| generate(choices, Log::new(), perform),
-        |choices, f, answer| match f {
-            "send" => *answer = Datum::Int(choices.below(8) as i64),
-            _ => corrupt_list(choices, answer),
+        |choices, f, result| match f {
+            "send" => *result = Datum::Int(choices.below(8) as i64),
+            _ => corrupt_list(choices, result),
         },
         |calls| {
             has_order(calls, &Log::new(), &step)

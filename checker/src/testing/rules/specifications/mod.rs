@@ -35,7 +35,7 @@ fn generate<S: Clone>(
     let next = |process| {
         now += 1 + choices.below(5);
         let mut after = state.clone();
-        let (f, argument, answer) = perform(choices, &mut after, now);
+        let (f, argument, result) = perform(choices, &mut after, now);
         let outcome = match choices.percent(errors) {
             true => [Outcome::Fail, Outcome::Info, Outcome::Info][choices.below(3) as usize],
             false => Outcome::Ok,
@@ -45,7 +45,7 @@ fn generate<S: Clone>(
         }
         Call {
             outcome,
-            answer: Some(answer).filter(|_| outcome == Outcome::Ok),
+            answer: Some(result).filter(|_| outcome == Outcome::Ok),
             completed_ns: Some((now + choices.below(spread)) * NS_PER_MS),
             ..call(process, f, argument, (now - choices.below(spread)) * NS_PER_MS)
         }
@@ -68,13 +68,13 @@ fn mutate(choices: &mut Choices, calls: &mut Vec<Call>, corrupt: fn(&mut Choices
         _ => call
             .answer
             .iter_mut()
-            .for_each(|answer| corrupt(choices, &call.f, answer)),
+            .for_each(|result| corrupt(choices, &call.f, result)),
     }
 }
 
 /// Removes, repeats or moves an element of a list.
-fn corrupt_list(choices: &mut Choices, answer: &mut Datum) {
-    if let Datum::Vector(items) = answer
+fn corrupt_list(choices: &mut Choices, result: &mut Datum) {
+    if let Datum::Vector(items) = result
         && !items.is_empty()
     {
         let item = items.remove(choices.below(items.len() as u64) as usize);
@@ -85,7 +85,7 @@ fn corrupt_list(choices: &mut Choices, answer: &mut Datum) {
 }
 
 fn has_no_violation(calls: &Calls, model: BuiltIn) -> bool {
-    violation(&super::judge(calls, model)).is_none()
+    violation(&super::run_rule(calls, model)).is_none()
 }
 
 fn int(datum: &Datum) -> i64 {

@@ -38,7 +38,7 @@ impl Store {
         }
         let update = items(&call.argument);
         let is_change = &*call.f == "put" || self.has(&update[1]);
-        match call.answer.as_ref().map(|answer| items(answer)[0].as_int()) {
+        match call.answer.as_ref().map(|result| items(result)[0].as_int()) {
             Some(Some(revision)) if is_change && revision > self.revision => {
                 vec![self.with(revision, update)]
             }
@@ -94,9 +94,9 @@ fn perform(choices: &mut Choices, store: &mut Store, now: u64) -> Performed {
     (f, list(update), store.changes.last().unwrap().clone())
 }
 
-fn corrupt(choices: &mut Choices, f: &str, answer: &mut Datum) {
+fn corrupt(choices: &mut Choices, f: &str, result: &mut Datum) {
     let revision = Datum::Int(1 + choices.below(6) as i64);
-    match answer {
+    match result {
         Datum::Vector(events) if f == "watch" && choices.percent(50) => {
             events.push(match choices.percent(50) {
                 true => list([name("progress"), revision]),
@@ -110,7 +110,7 @@ fn corrupt(choices: &mut Choices, f: &str, answer: &mut Datum) {
                 revision
             };
         }
-        _ => corrupt_list(choices, answer),
+        _ => corrupt_list(choices, result),
     }
 }
 
@@ -122,7 +122,7 @@ fn the_rule_agrees_with_a_store() {
         |choices| generate(choices, Store::default(), perform),
         corrupt,
         is_allowed,
-        |calls| match super::super::judge(calls, BuiltIn::Watch).verdict {
+        |calls| match super::super::run_rule(calls, BuiltIn::Watch).verdict {
             RuleVerdict::Unknown(why) if why.contains("that no watcher received") => {
                 undecided.set(undecided.get() + 1);
                 is_allowed(&Vec::from_iter(&calls.calls))

@@ -18,14 +18,14 @@ pub(crate) struct Writers {
 
 /// What is known of a history's values and versions. Ops are given by their position in it.
 #[derive(Debug)]
-pub(crate) struct Ledger<'a> {
+pub(crate) struct WriteIndex<'a> {
     pub(crate) history: &'a History,
     writers: FxHashMap<(Key, Value), Writers>,
     /// Whether reported versions are used.
     has_versions: bool,
 }
 
-impl<'a> Ledger<'a> {
+impl<'a> WriteIndex<'a> {
     pub(crate) fn new(history: &'a History) -> Self {
         Self::in_scope(history, VersionScope::PerKey)
     }
@@ -47,20 +47,20 @@ impl<'a> Ledger<'a> {
                 }
             }
         }
-        let mut ledger = Self {
+        let mut write_index = Self {
             history,
             writers,
             has_versions: versions != VersionScope::None,
         };
         // A write's own version takes precedence over those that reads report.
-        ledger.learn(|op| op.outcome == Outcome::Ok && written(op).is_some());
-        ledger.learn(|op| written(op).is_none());
-        ledger
+        write_index.learn(|op| op.outcome == Outcome::Ok && written(op).is_some());
+        write_index.learn(|op| written(op).is_none());
+        write_index
     }
 
     fn learn(&mut self, by: impl Fn(&Op) -> bool) {
         for (position, op) in (0..).zip(&self.history.ops).filter(|(_, op)| by(op)) {
-            if let (Some(Some(value)), Some(version)) = (shown(op), self.told(op))
+            if let (Some(Some(value)), Some(version)) = (shown(op), self.reported_version(op))
                 && let Some(writers) = self.writers.get_mut(&(op.key, value))
                 && writers.count == 1
             {
@@ -74,7 +74,7 @@ impl<'a> Ledger<'a> {
     }
 
     /// The version that `op` itself reports.
-    pub(crate) fn told(&self, op: &Op) -> Option<u64> {
+    pub(crate) fn reported_version(&self, op: &Op) -> Option<u64> {
         op.version.filter(|_| self.has_versions).map(|version| version.0)
     }
 
@@ -90,20 +90,21 @@ impl<'a> Ledger<'a> {
             Some(None) => Some(0),
             Some(Some(value)) => {
                 let known = || self.writers(op.key, value).and_then(|writers| writers.version);
-                self.told(op).or_else(|| known().map(|(version, _)| version))
+                self.reported_version(op)
+                    .or_else(|| known().map(|(version, _)| version))
             }
             None => None,
         }
     }
 
     /// The other operation that reported the version of `op`, if `op` did not.
-    pub(crate) fn teacher(&self, op: &Op) -> Option<u32> {
-        if self.told(op).is_some() {
+    pub(crate) fn version_source(&self, op: &Op) -> Option<u32> {
+        if self.reported_version(op).is_some() {
             return None;
         }
         self.writers(op.key, shown(op)??)?
             .version
-            .map(|(_, teacher)| teacher)
+            .map(|(_, version_source)| version_source)
     }
 
     /// What is wrong with the value that `op` saw, if anything.
