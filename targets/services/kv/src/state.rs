@@ -49,7 +49,7 @@ impl Kv {
 
     /// Carries a command out: what [`StateMachine::apply`] does to an encoded one.
     pub fn execute(&mut self, version: Version, command: &Command) -> Answer {
-        let told = match command {
+        let output = match command {
             Command::Do(op) => self.write(op),
             Command::Grant { id, ttl_s } => self.grant(version, *id, *ttl_s),
             Command::KeepAlive(id) => {
@@ -67,13 +67,13 @@ impl Kv {
             },
             Command::Compact(until) => self.store.compact(*until).map(|()| Told::Done),
         };
-        self.answer(told)
+        self.respond(output)
     }
 
     /// Answers a query: what [`StateMachine::query`] does to an encoded one.
     #[must_use]
     pub fn look(&self, query: &Query) -> Answer {
-        let told = match query {
+        let output = match query {
             Query::Do(op) => self.read(op),
             Query::Changes { from: 0, .. } => Ok(Told::Changes {
                 changes: Vec::new(),
@@ -88,23 +88,26 @@ impl Kv {
             }
             Query::Leases => Ok(Told::Leases(self.leases.keys().copied().collect())),
         };
-        self.answer(told)
+        self.respond(output)
     }
 
-    fn answer(&self, told: Result<Told, Refused>) -> Answer {
+    fn respond(&self, output: Result<Told, Refused>) -> Answer {
         let revision = self.store.revision();
-        Answer { revision, told }
+        Answer {
+            revision,
+            told: output,
+        }
     }
 
     fn read(&self, op: &Op) -> Result<Told, Refused> {
-        let mut told = Decided::by(&self.store, op, 0).read(&self.store)?;
+        let mut output = Decided::by(&self.store, op, 0).read(&self.store)?;
         if let (Some(Mutant::RangeMissesLast), Op::Range(range), Told::Range(found)) =
-            (self.mutant, op, &mut told)
+            (self.mutant, op, &mut output)
             && !range.end.is_empty()
         {
             found.kvs.pop();
         }
-        Ok(told)
+        Ok(output)
     }
 
     fn write(&mut self, op: &Op) -> Result<Told, Refused> {
@@ -122,7 +125,7 @@ impl Kv {
         decided.check(&self.store, &|lease| self.leases.contains_key(&lease))?;
         let (leases, mutant) = (&mut self.leases, self.mutant);
         let mut writing = self.store.write();
-        let told = decided.write(&mut writing, &mut |key, before, lease| {
+        let output = decided.write(&mut writing, &mut |key, before, lease| {
             let had = before.and_then(|held| leases.get_mut(&held.lease));
             if let Some(had) = had.filter(|_| mutant != Some(Mutant::LeaseKeepsKey)) {
                 had.keys.remove(key);
@@ -132,7 +135,7 @@ impl Kv {
             }
         });
         writing.end();
-        Ok(told)
+        Ok(output)
     }
 
     /// An id that nobody asked for is the version of the command, which no other lease has unless somebody asked for it.
@@ -176,7 +179,7 @@ impl StateMachine for Kv {
     fn apply(&mut self, version: Version, command: &[u8]) -> Vec<u8> {
         match Command::decode(command) {
             Some(command) => self.execute(version, &command),
-            None => self.answer(Err(Refused::Malformed)),
+            None => self.respond(Err(Refused::Malformed)),
         }
         .encode()
     }
@@ -184,7 +187,7 @@ impl StateMachine for Kv {
     fn query(&self, query: &[u8]) -> Vec<u8> {
         match Query::decode(query) {
             Some(query) => self.look(&query),
-            None => self.answer(Err(Refused::Malformed)),
+            None => self.respond(Err(Refused::Malformed)),
         }
         .encode()
     }

@@ -108,12 +108,12 @@ impl Store {
     pub(crate) fn check(&self, revision: u64) -> Result<(), Refused> {
         match revision {
             0 => Ok(()),
-            asked if asked > self.revision => Err(Refused::Future {
-                asked,
+            requested if requested > self.revision => Err(Refused::Future {
+                asked: requested,
                 present: self.revision,
             }),
-            asked if asked < self.compacted => Err(Refused::Compacted {
-                asked,
+            requested if requested < self.compacted => Err(Refused::Compacted {
+                asked: requested,
                 oldest: self.compacted,
             }),
             _ => Ok(()),

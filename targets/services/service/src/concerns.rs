@@ -46,7 +46,7 @@ mod tests {
     use crate::objects::{Kind, Object};
 
     #[test]
-    fn a_read_and_a_write_of_one_thing_concern_the_same() {
+    fn a_read_and_a_write_of_one_object_conflict() {
         let write = Command::Write { key: 7, value: 1 }.encode();
         let swap = Command::Cas {
             key: 7,
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_concerns_all_that_it_names_once() {
+    fn a_transaction_lists_each_object_once() {
         let account = |key: &str| Object {
             kind: Kind::Account,
             key: key.to_owned(),

@@ -274,8 +274,8 @@ fn accounts(body: &Map<String, Value>) -> Result<Asked, Unservable> {
 impl Form {
     /// The answer, out of what the steps brought.
     #[must_use]
-    pub fn answer(&self, brought: Vec<Content>) -> Map<String, Value> {
-        let mut each = brought.into_iter();
+    pub fn answer(&self, results: Vec<Content>) -> Map<String, Value> {
+        let mut each = results.into_iter();
         let mut next = || each.next().unwrap_or(Content::Nothing);
         let with = |kind: &str, field: &str, value: Value| {
             let mut answer = object(json!({"type": kind}));
@@ -284,12 +284,12 @@ impl Form {
         };
         match self {
             Self::Just(answer) => answer.clone(),
-            Self::Field(kind, field) => with(kind, field, told(next())),
+            Self::Field(kind, field) => with(kind, field, to_json(next())),
             Self::List(kind, field) => with(kind, field, or(next(), json!([]))),
             Self::Number(kind, field) => with(kind, field, or(next(), json!(0))),
             Self::Txn(asked) => {
                 let steps = asked.iter().map(|step| match (step.get(0), next()) {
-                    (Some(f), content) if f == "r" => json!([f, step[1], told(content)]),
+                    (Some(f), content) if f == "r" => json!([f, step[1], to_json(content)]),
                     _ => step.clone(),
                 });
                 with("txn_ok", "txn", steps.collect())
@@ -314,7 +314,7 @@ impl Form {
     }
 }
 
-fn told(content: Content) -> Value {
+fn to_json(content: Content) -> Value {
     match content {
         Content::Nothing => Value::Null,
         Content::Number(number) => number.into(),
@@ -327,7 +327,7 @@ fn told(content: Content) -> Value {
 fn or(content: Content, nothing: Value) -> Value {
     match content {
         Content::Nothing => nothing,
-        content => told(content),
+        content => to_json(content),
     }
 }
 
@@ -338,25 +338,25 @@ mod tests {
     use splitbrain_consensus::Version;
 
     /// What the state machine answers to these requests, one after the other.
-    fn answers(requests: &[Value]) -> Vec<Value> {
+    fn responses(requests: &[Value]) -> Vec<Value> {
         let mut state = Registers::new();
-        let answers = (1..).map(Version).zip(requests).map(|(version, request)| {
+        let responses = (1..).map(Version).zip(requests).map(|(version, request)| {
             let Asked { steps, form } = asked(request.as_object().unwrap()).unwrap();
             let answer = match steps.iter().all(Step::is_read) {
                 true => state.answer(Query::Steps(steps)),
                 false => state.execute(version, Command::Steps(steps)),
             };
-            let Answer::Steps(brought) = answer else {
+            let Answer::Steps(results) = answer else {
                 panic!("{request} brought {answer:?}");
             };
-            Value::Object(form.answer(brought))
+            Value::Object(form.answer(results))
         });
-        answers.collect()
+        responses.collect()
     }
 
     #[test]
-    fn every_workload_is_served_in_its_own_words() {
-        for (asked, answered) in [
+    fn every_workload_gets_responses_in_its_format() {
+        for (asked, expected) in [
             (
                 json!({"type": "echo", "echo": {"a": 1}}),
                 json!({"type": "echo_ok", "echo": {"a": 1}}),
@@ -382,9 +382,9 @@ mod tests {
                 json!({"type": "txn_ok", "txn": [["append", 1, 7], ["r", 1, [7]], ["w", 2, 5], ["r", "2", 5], ["r", 3, null]]}),
             ),
         ] {
-            assert_eq!(answers(&[asked]), [answered]);
+            assert_eq!(responses(&[asked]), [expected]);
         }
-        let last = |requests: &[Value]| answers(requests).pop().unwrap();
+        let last = |requests: &[Value]| responses(requests).pop().unwrap();
         assert_eq!(
             last(&[
                 json!({"type": "broadcast", "message": 3}),
@@ -411,7 +411,7 @@ mod tests {
 
     #[test]
     fn a_lock_and_watched_keys_are_served() {
-        let answers = answers(&[
+        let results = responses(&[
             json!({"type": "acquire", "key": 0, "lease_ms": 1000}),
             json!({"type": "release", "key": 0, "token": 1}),
             json!({"type": "put", "key": 3, "value": 5}),
@@ -425,14 +425,14 @@ mod tests {
             json!({"type": "watch_ok", "events": [[3, 3, 5]]}),
             json!({"type": "watch_ok", "events": []}),
         ];
-        assert_eq!(answers, expected);
+        assert_eq!(results, expected);
     }
 
     #[test]
-    fn what_cannot_be_served_is_refused_by_its_name() {
+    fn unsupported_requests_are_rejected_by_name() {
         let refused = |body: Value| asked(body.as_object().unwrap()).unwrap_err();
         assert_eq!(refused(json!({"type": "mget"})).0, ErrorCode::NOT_SUPPORTED);
-        for (body, told) in [
+        for (body, to_json) in [
             (json!({"type": "add"}), "needs the field `element`"),
             (json!({"type": "send", "key": [], "msg": 1}), "a key must be"),
             (json!({"type": "txn", "txn": [["r", 1]]}), "or a step of one"),
@@ -440,7 +440,7 @@ mod tests {
         ] {
             let (code, text) = refused(body);
             assert_eq!(code, ErrorCode::MALFORMED_REQUEST);
-            assert!(text.contains(told), "{text}");
+            assert!(text.contains(to_json), "{text}");
         }
     }
 }

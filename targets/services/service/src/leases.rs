@@ -55,7 +55,7 @@ mod tests {
     use crate::{Answer, Command, Registers};
 
     #[test]
-    fn a_lock_is_given_on_when_its_lease_has_ended_and_not_before() {
+    fn a_lock_is_reassigned_only_after_its_lease_expires() {
         let (mut state, mut leases, mut version) = (Registers::new(), Leases::default(), 0);
         let mut acquire = |now_ms: u64| {
             version += 1;
@@ -70,7 +70,7 @@ mod tests {
             }];
             leases.complete(&mut steps, |lock| state.holder(lock), Time(now_ms * 1000));
             match state.execute(Version(version), Command::Steps(steps)) {
-                Answer::Steps(answers) => answers == [Content::Number(version as i64)],
+                Answer::Steps(results) => results == [Content::Number(version as i64)],
                 _ => false,
             }
         };

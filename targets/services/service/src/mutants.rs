@@ -136,8 +136,8 @@ impl Mutant {
             }
             (Self::OffsetAfterMessage, [Step::Append(log, _)]) if log.kind == Kind::Log => objects
                 .execute(version, &[steps[0].clone(), Step::Read(log.clone())])
-                .map(|answers| {
-                    let length = match &answers[1] {
+                .map(|results| {
+                    let length = match &results[1] {
                         Content::List(list) => list.len() as i64,
                         _ => 0,
                     };
@@ -152,13 +152,13 @@ impl Mutant {
                 Ok(last.map_or(first, |last| vec![last]))
             }
             (Self::TxnMissesLast, _) => {
-                let mut answers = objects.execute(version, steps)?;
-                for answer in &mut answers {
+                let mut results = objects.execute(version, steps)?;
+                for answer in &mut results {
                     if let Content::List(list) = answer {
                         list.pop();
                     }
                 }
-                Ok(answers)
+                Ok(results)
             }
             (Self::GreatestWriteWins, _) => {
                 let wins = |step: &Step| match step {
@@ -211,11 +211,11 @@ impl Mutant {
                 )
             }
             (Self::IdsInTenBits, [Step::Add(ids, _)]) if ids.kind == Kind::Ids => {
-                let mut answers = objects.execute(version, steps)?;
-                if let Some(Content::Number(id)) = answers.first_mut() {
+                let mut results = objects.execute(version, steps)?;
+                if let Some(Content::Number(id)) = results.first_mut() {
                     *id %= TEN_BITS;
                 }
-                Ok(answers)
+                Ok(results)
             }
             _ => objects.execute(version, steps),
         }
@@ -225,11 +225,11 @@ impl Mutant {
     pub(crate) fn answer(self, objects: &Objects, steps: &[Step]) -> Result<Vec<Content>, Refused> {
         match (self, steps) {
             (Self::WatchBeginsLate, [Step::ReadFrom(all, 1..)]) if all.kind == Kind::Changes => {
-                let mut answers = objects.answer(steps)?;
-                if let [Content::Changes(changes)] = &mut answers[..] {
+                let mut results = objects.answer(steps)?;
+                if let [Content::Changes(changes)] = &mut results[..] {
                     changes.drain(..changes.len().min(1));
                 }
-                Ok(answers)
+                Ok(results)
             }
             _ => objects.answer(steps),
         }
@@ -268,7 +268,7 @@ mod tests {
     use crate::{Answer, Command, Query, Registers};
 
     #[test]
-    fn every_mutant_is_listed_in_its_place_and_found_by_its_name() {
+    fn every_mutant_is_listed_in_order_and_found_by_name() {
         for (place, info) in MUTANTS.iter().enumerate() {
             assert_eq!(info.mutant as usize, place);
             assert_eq!(info.mutant.info().name.parse(), Ok(info.mutant));
@@ -277,25 +277,25 @@ mod tests {
     }
 
     /// The answers to the same requests, with a bug or without.
-    fn answers(mutant: Option<Mutant>, requests: &[Value]) -> Vec<Value> {
+    fn responses(mutant: Option<Mutant>, requests: &[Value]) -> Vec<Value> {
         let mut state = Registers::with(mutant);
-        let answers = (1..).map(Version).zip(requests).map(|(version, request)| {
+        let responses = (1..).map(Version).zip(requests).map(|(version, request)| {
             let Asked { steps, form } = asked(request.as_object().unwrap()).unwrap();
             let answer = match steps.iter().all(Step::is_read) {
                 true => state.answer(Query::Steps(steps)),
                 false => state.execute(version, Command::Steps(steps)),
             };
             match answer {
-                Answer::Steps(brought) => Value::Object(form.answer(brought)),
+                Answer::Steps(results) => Value::Object(form.answer(results)),
                 Answer::Refused(_) => Value::Null,
                 other => panic!("{request} brought {other:?}"),
             }
         });
-        answers.collect()
+        responses.collect()
     }
 
     #[test]
-    fn each_shows_where_its_workload_looks_and_nowhere_else() {
+    fn each_mutant_affects_only_its_own_workload() {
         let set = [
             json!({"type": "add", "element": 1}),
             json!({"type": "add", "element": 1025}),
@@ -344,7 +344,7 @@ mod tests {
         ];
         for (at, mutant) in MUTANTS.iter().enumerate() {
             for (place, requests) in workloads.iter().enumerate() {
-                let differs = answers(Some(mutant.mutant), requests) != answers(None, requests);
+                let differs = responses(Some(mutant.mutant), requests) != responses(None, requests);
                 assert_eq!(differs, at == place, "{} at {:?}", mutant.name, requests[0]);
             }
         }

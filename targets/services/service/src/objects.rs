@@ -149,14 +149,14 @@ impl Objects {
     /// Why none.
     pub fn execute(&mut self, version: Version, steps: &[Step]) -> Result<Vec<Content>, Refused> {
         let mut undo = Vec::new();
-        let answers: Result<_, _> = steps
+        let results: Result<_, _> = steps
             .iter()
             .map(|step| self.step(version, step, &mut undo))
             .collect();
-        if answers.is_err() {
+        if results.is_err() {
             undo.into_iter().rev().for_each(|undo| self.undo(undo));
         }
-        answers
+        results
     }
 
     /// Answers steps that only read.
@@ -338,15 +338,15 @@ mod tests {
             Step::Read(x.clone()),
             Step::Append(x, 2),
         ];
-        let answers = Objects::default().execute(Version(1), &steps).unwrap();
+        let results = Objects::default().execute(Version(1), &steps).unwrap();
         assert_eq!(
-            answers,
+            results,
             [Content::Number(0), Content::List(vec![1]), Content::Number(1)]
         );
     }
 
     #[test]
-    fn a_list_is_read_from_some_place_on() {
+    fn a_list_is_read_from_an_offset() {
         let (mut objects, log) = (Objects::default(), object(Kind::Log, "k"));
         let appends: Vec<Step> = (0..200).map(|n| Step::Append(log.clone(), n)).collect();
         objects.execute(Version(1), &appends).unwrap();
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_read_from_a_version_on() {
+    fn changes_are_read_from_a_version() {
         let (mut objects, all) = (Objects::default(), object(Kind::Changes, ""));
         for (version, key) in [(3, 1), (7, 2), (8, 1)] {
             let put = Step::Put(all.clone(), key, 10 * key);
@@ -424,7 +424,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_refused_leaves_nothing_behind(all in prop::collection::vec(prop::collection::vec(step(), 0..5), 0..20)) {
+        fn a_rejected_transaction_has_no_effect(all in prop::collection::vec(prop::collection::vec(step(), 0..5), 0..20)) {
             let mut objects = Objects::default();
             for steps in all {
                 let before = objects.clone();

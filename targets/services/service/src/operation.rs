@@ -162,7 +162,7 @@ mod tests {
         }
 
         #[test]
-        fn answers_survive_the_round_trip(value: Option<i64>, found: i64, version: u64) {
+        fn responses_survive_the_round_trip(value: Option<i64>, found: i64, version: u64) {
             let version = Version(version);
             for answer in [
                 Answer::Value { value, version },

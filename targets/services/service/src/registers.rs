@@ -93,11 +93,11 @@ impl Registers {
             Command::Steps(steps) => {
                 let before = self.overtaken.then(|| self.objects.summary(&steps));
                 match self.carry_out(version, &steps) {
-                    Ok(answers) => {
+                    Ok(results) => {
                         let bytes = Command::Steps(steps).encode();
                         let words = bytes.iter().map(|byte| u64::from(*byte));
                         self.note([version.0].into_iter().chain(words), before.unwrap_or_default());
-                        Answer::Steps(answers)
+                        Answer::Steps(results)
                     }
                     Err(refused) => Answer::Refused(refused),
                 }
@@ -136,11 +136,11 @@ impl Registers {
         let key = match query {
             Query::Read { key } => key,
             Query::Steps(steps) => {
-                let answers = match self.mutant {
+                let results = match self.mutant {
                     None => self.objects.answer(&steps),
                     Some(mutant) => mutant.answer(&self.objects, &steps),
                 };
-                return answers.map_or_else(Answer::Refused, Answer::Steps);
+                return results.map_or_else(Answer::Refused, Answer::Steps);
             }
         };
         match self.cells.get(&key) {
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cas_that_does_not_match_reports_what_it_found_and_changes_nothing() {
+    fn a_failed_cas_returns_the_value_and_changes_nothing() {
         let mut registers = written(&[(7, 4)]);
         let before = registers.clone();
         let answer = registers.execute(
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn garbage_is_answered_and_changes_nothing() {
+    fn a_malformed_command_gets_an_error_and_changes_nothing() {
         let mut registers = written(&[(7, 4)]);
         let before = registers.clone();
         assert_eq!(
@@ -309,7 +309,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_restored_replica_goes_on_like_the_original(before in commands(), after in commands()) {
+        fn a_restored_replica_behaves_like_the_original(before in commands(), after in commands()) {
             let mut original = Registers::new();
             for (at, command) in before.iter().enumerate() {
                 original.apply(Version(at as u64 + 1), &command.encode());
@@ -318,8 +318,8 @@ mod tests {
             restored.restore(&original.snapshot()).unwrap();
             for (at, command) in after.iter().enumerate() {
                 let version = Version((before.len() + at) as u64 + 1);
-                let answers = [&mut original, &mut restored].map(|r| r.apply(version, &command.encode()));
-                prop_assert_eq!(&answers[0], &answers[1]);
+                let results = [&mut original, &mut restored].map(|r| r.apply(version, &command.encode()));
+                prop_assert_eq!(&results[0], &results[1]);
             }
             prop_assert_eq!(original.snapshot(), restored.snapshot());
             prop_assert_eq!(original.digest(), restored.digest());
@@ -327,17 +327,17 @@ mod tests {
 
         /// Where writes may be overtaken, only the order of those of one key shows.
         #[test]
-        fn the_order_of_each_key_shows_where_writes_are_overtaken(writes in prop::collection::vec((0..4u64, 0..5i64), 2..40), at: prop::sample::Index) {
+        fn the_per_key_order_reveals_reordered_writes(writes in prop::collection::vec((0..4u64, 0..5i64), 2..40), at: prop::sample::Index) {
             let command = |(key, value): (u64, i64)| match key {
                 0 | 1 => Command::Write { key, value },
                 _ => Command::Steps(vec![Step::Append(Object { kind: Kind::Log, key: key.to_string() }, value)]),
             };
-            let whole: Vec<(Version, (u64, i64))> = (1..).map(Version).zip(writes).collect();
-            let mut other = whole.clone();
-            let at = at.index(whole.len() - 1);
+            let original: Vec<(Version, (u64, i64))> = (1..).map(Version).zip(writes).collect();
+            let mut other = original.clone();
+            let at = at.index(original.len() - 1);
             other.swap(at, at + 1);
             let is_one_key = other[at].1.0 == other[at + 1].1.0;
-            let digests = [whole, other].map(|writes| {
+            let digests = [original, other].map(|writes| {
                 let mut registers = Registers::new().overtaken(true);
                 for (version, write) in writes {
                     registers.execute(version, command(write));
@@ -349,16 +349,16 @@ mod tests {
 
         /// One write that a replica lacks, or has in another order, shows for ever.
         #[test]
-        fn replicas_that_differed_once_never_look_alike_again(writes in prop::collection::vec((0..4u64, 0..5i64), 2..40), at: prop::sample::Index, swaps: bool) {
-            let whole: Vec<(Version, (u64, i64))> = (1..).map(Version).zip(writes).collect();
-            let mut other = whole.clone();
-            let at = at.index(whole.len() - 1);
+        fn diverged_replicas_never_have_equal_digests_again(writes in prop::collection::vec((0..4u64, 0..5i64), 2..40), at: prop::sample::Index, swaps: bool) {
+            let original: Vec<(Version, (u64, i64))> = (1..).map(Version).zip(writes).collect();
+            let mut other = original.clone();
+            let at = at.index(original.len() - 1);
             if swaps {
                 other.swap(at, at + 1);
             } else {
                 other.remove(at);
             }
-            let digests = [whole, other].map(|writes| {
+            let digests = [original, other].map(|writes| {
                 let mut registers = Registers::new();
                 for (version, (key, value)) in writes {
                     registers.execute(version, Command::Write { key, value });

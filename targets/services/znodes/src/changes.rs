@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_too_far_behind_is_not_told_a_part() {
+    fn a_reader_too_far_behind_gets_no_partial_changes() {
         let mut changes = Changes::default();
         for version in 1..=KEPT_MAX as u64 + 5 {
             changes.note(Version(version), "/a", What::Set);

@@ -10,7 +10,7 @@ use crate::changes::{Changes, What};
 use crate::mutants::Mutant;
 use crate::operation::{ANY_VERSION, Answer, Command, Create, Error, Query, Step, Told};
 use crate::sessions::{Session, Sessions};
-use crate::tree::{Moment, Node, Tree, can_be, split};
+use crate::tree::{Node, Stamp, Tree, can_be, split};
 
 /// Nodes and sessions. Replicas that applied the same commands at the same versions are equal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +54,7 @@ impl Znodes {
     /// Carries a command out: what [`StateMachine::apply`] does to an encoded one.
     pub fn execute(&mut self, version: Version, command: &Command) -> Answer {
         self.version = version;
-        let told = match command {
+        let output = match command {
             Command::Begin { timeout_ms } => {
                 let session = Session {
                     timeout_ms: *timeout_ms,
@@ -81,11 +81,14 @@ impl Znodes {
                 at_ms,
                 steps,
             } => match self.sessions.contains_key(session) {
-                true => Ok(Told::All(self.carry_out(*session, *at_ms, steps))),
+                true => Ok(Told::All(self.execute_steps(*session, *at_ms, steps))),
                 false => Err(Error::SessionExpired),
             },
         };
-        Answer { zxid: version, told }
+        Answer {
+            zxid: version,
+            told: output,
+        }
     }
 
     /// Answers a query: what [`StateMachine::query`] does to an encoded one.
@@ -119,8 +122,8 @@ impl Znodes {
     }
 
     /// Carries out all steps, or none. Returns what each came to.
-    fn carry_out(&mut self, session: u64, at_ms: u64, steps: &[Step]) -> Vec<Result<Told, Error>> {
-        let moment = Moment {
+    fn execute_steps(&mut self, session: u64, at_ms: u64, steps: &[Step]) -> Vec<Result<Told, Error>> {
+        let stamp = Stamp {
             version: self.version,
             at_ms,
         };
@@ -128,32 +131,32 @@ impl Znodes {
             is_kept: steps.len() > 1,
             ..Done::default()
         };
-        let mut told = Vec::with_capacity(steps.len());
+        let mut output = Vec::with_capacity(steps.len());
         for step in steps {
-            match self.step(session, moment, step, &mut done) {
-                Ok(brought) => told.push(Ok(brought)),
+            match self.step(session, stamp, step, &mut done) {
+                Ok(result) => output.push(Ok(result)),
                 Err(error) => {
                     if self.mutant != Some(Mutant::MultiInParts) {
                         self.undo(done);
                     }
-                    let blame = |at: usize| match at.cmp(&told.len()) {
+                    let error_at = |at: usize| match at.cmp(&output.len()) {
                         Ordering::Less => Error::None,
                         Ordering::Equal => error,
                         Ordering::Greater => Error::NotTried,
                     };
-                    return (0..steps.len()).map(|at| Err(blame(at))).collect();
+                    return (0..steps.len()).map(|at| Err(error_at(at))).collect();
                 }
             }
         }
-        for (owner, path, came) in done.ephemeral {
+        for (owner, path, is_created) in done.ephemeral {
             if let Some(session) = self.sessions.get_mut(&owner) {
-                match came {
+                match is_created {
                     true => session.nodes.insert(path),
                     false => session.nodes.remove(&path),
                 };
             }
         }
-        told
+        output
     }
 
     fn undo(&mut self, done: Done) {
@@ -163,16 +166,16 @@ impl Znodes {
         }
     }
 
-    fn step(&mut self, session: u64, moment: Moment, step: &Step, done: &mut Done) -> Result<Told, Error> {
+    fn step(&mut self, session: u64, stamp: Stamp, step: &Step, done: &mut Done) -> Result<Told, Error> {
         match step {
-            Step::Create(create) => self.create(session, moment, create, done),
+            Step::Create(create) => self.create(session, stamp, create, done),
             Step::Delete { path, version } => {
                 self.keep(path, done);
-                let owner = self.tree.delete(moment, path, *version)?;
+                let owner = self.tree.delete(stamp, path, *version)?;
                 if owner != 0 {
                     done.ephemeral.push((owner, path.clone(), false));
                 }
-                self.changes.note(moment.version, path, What::Deleted);
+                self.changes.note(stamp.version, path, What::Deleted);
                 Ok(Told::Done)
             }
             Step::Set { path, data, version } => {
@@ -185,8 +188,8 @@ impl Znodes {
                     self.mutant == Some(Mutant::SetTakesOlderVersion) && *version == found.version - 1;
                 let version = if is_late { ANY_VERSION } else { *version };
                 self.keep(path, done);
-                let stat = self.tree.set(moment, path, data, version)?;
-                self.changes.note(moment.version, path, What::Set);
+                let stat = self.tree.set(stamp, path, data, version)?;
+                self.changes.note(stamp.version, path, What::Set);
                 Ok(Told::Stat(stat))
             }
             Step::Check { path, version } => self.tree.get(path)?.check(*version).map(|()| Told::Done),
@@ -196,7 +199,7 @@ impl Znodes {
     fn create(
         &mut self,
         session: u64,
-        moment: Moment,
+        stamp: Stamp,
         create: &Create,
         done: &mut Done,
     ) -> Result<Told, Error> {
@@ -209,12 +212,12 @@ impl Znodes {
         };
         self.keep(above, done);
         let owner = if create.is_ephemeral { session } else { 0 };
-        let path = self.tree.create(moment, create, owner, number)?;
+        let path = self.tree.create(stamp, create, owner, number)?;
         done.before.entry(path.clone()).or_default();
         if create.is_ephemeral {
             done.ephemeral.push((session, path.clone(), true));
         }
-        self.changes.note(moment.version, &path, What::Created);
+        self.changes.note(stamp.version, &path, What::Created);
         let stat = self.tree.get(&path)?.stat();
         Ok(Told::Created(path, stat))
     }
@@ -248,7 +251,7 @@ impl Znodes {
             version: ANY_VERSION,
         };
         let steps: Vec<Step> = paths.into_iter().map(delete).collect();
-        self.carry_out(id, 0, &steps);
+        self.execute_steps(id, 0, &steps);
         Ok(Told::Done)
     }
 }

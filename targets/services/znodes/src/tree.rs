@@ -65,7 +65,7 @@ impl Node {
 
 /// When something happens.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Moment {
+pub(crate) struct Stamp {
     pub(crate) version: Version,
     pub(crate) at_ms: u64,
 }
@@ -116,7 +116,7 @@ impl Tree {
     /// Makes a node that [can be](can_be), of an `owner` if it is ephemeral, with this number if it is sequential. Returns its path.
     pub(crate) fn create(
         &mut self,
-        moment: Moment,
+        stamp: Stamp,
         create: &Create,
         owner: u64,
         number: i32,
@@ -135,13 +135,13 @@ impl Tree {
         }
         above.children.insert(name.to_owned());
         above.made = above.made.wrapping_add(1);
-        above.stat.pzxid = moment.version;
+        above.stat.pzxid = stamp.version;
         let stat = Stat {
-            czxid: moment.version,
-            mzxid: moment.version,
-            pzxid: moment.version,
-            ctime_ms: moment.at_ms,
-            mtime_ms: moment.at_ms,
+            czxid: stamp.version,
+            mzxid: stamp.version,
+            pzxid: stamp.version,
+            ctime_ms: stamp.at_ms,
+            mtime_ms: stamp.at_ms,
             owner,
             ..Stat::default()
         };
@@ -155,7 +155,7 @@ impl Tree {
     }
 
     /// Deletes a node without children. Returns its owner.
-    pub(crate) fn delete(&mut self, moment: Moment, path: &str, version: i32) -> Result<u64, Error> {
+    pub(crate) fn delete(&mut self, stamp: Stamp, path: &str, version: i32) -> Result<u64, Error> {
         let node = self.get(path)?;
         node.check(version)?;
         let (above, name) = split(path)
@@ -167,26 +167,20 @@ impl Tree {
         let owner = node.stat.owner;
         if let Some(above) = self.0.get_mut(above) {
             above.children.remove(name);
-            above.stat.pzxid = moment.version;
+            above.stat.pzxid = stamp.version;
         }
         self.0.remove(path);
         Ok(owner)
     }
 
     /// Replaces a node's data.
-    pub(crate) fn set(
-        &mut self,
-        moment: Moment,
-        path: &str,
-        data: &[u8],
-        version: i32,
-    ) -> Result<Stat, Error> {
+    pub(crate) fn set(&mut self, stamp: Stamp, path: &str, data: &[u8], version: i32) -> Result<Stat, Error> {
         let node = self.0.get_mut(path).ok_or(Error::NoNode)?;
         node.check(version)?;
         data.clone_into(&mut node.data);
         node.stat.version = node.stat.version.wrapping_add(1);
-        node.stat.mzxid = moment.version;
-        node.stat.mtime_ms = moment.at_ms;
+        node.stat.mzxid = stamp.version;
+        node.stat.mtime_ms = stamp.at_ms;
         Ok(node.stat())
     }
 }

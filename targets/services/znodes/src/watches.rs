@@ -55,7 +55,7 @@ impl Watches {
 
     /// Looks at changes up to a version, and returns what is to be told of them. The watches that tell it are gone.
     pub fn advance(&mut self, changes: &[(Version, Change)], until: Version) -> Vec<(Event, String)> {
-        let mut told = Vec::new();
+        let mut events = Vec::new();
         for (version, Change { path, what }) in changes {
             if *version <= self.seen || *version > until {
                 continue;
@@ -70,16 +70,16 @@ impl Watches {
                 fires |= self.children.remove(path);
             }
             if fires {
-                told.push((event, path.clone()));
+                events.push((event, path.clone()));
             }
             if let Some((above, _)) = split(path).filter(|_| is_child_event)
                 && self.children.remove(above)
             {
-                told.push((Event::ChildrenChanged, above.to_owned()));
+                events.push((Event::ChildrenChanged, above.to_owned()));
             }
         }
         self.seen = self.seen.max(until);
-        told
+        events
     }
 }
 
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_tells_once() {
+    fn a_watch_fires_once() {
         let changes = [change(1, "/a", What::Set), change(2, "/a", What::Set)];
         let mut watches = Watches::default();
         watches.watch_data("/a");
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_before_a_watch_or_is_not_to_be_seen_yet_is_not_told() {
+    fn a_watch_ignores_earlier_and_not_yet_visible_changes() {
         let changes = [change(1, "/a", What::Set), change(3, "/a", What::Deleted)];
         let mut watches = Watches::default();
         watches.advance(&changes, Version(2));
@@ -118,16 +118,16 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_came_is_told_to_who_watches_it_and_the_one_above() {
+    fn a_create_notifies_watchers_of_the_node_and_its_parent() {
         let mut watches = Watches::default();
         watches.watch_data("/a/b");
         watches.watch_children("/a");
         watches.watch_children("/");
-        let told = watches.advance(&[change(1, "/a/b", What::Created)], Version(1));
+        let events = watches.advance(&[change(1, "/a/b", What::Created)], Version(1));
         let expected = [(Event::Created, "/a/b"), (Event::ChildrenChanged, "/a")];
-        assert_eq!(told, expected.map(|(event, path)| (event, path.to_owned())));
+        assert_eq!(events, expected.map(|(event, path)| (event, path.to_owned())));
         // Whoever watches the children of a node hears that it is gone itself.
-        let told = watches.advance(&[change(2, "/a", What::Deleted)], Version(2));
-        assert_eq!(told, [(Event::ChildrenChanged, "/".to_owned())]);
+        let events = watches.advance(&[change(2, "/a", What::Deleted)], Version(2));
+        assert_eq!(events, [(Event::ChildrenChanged, "/".to_owned())]);
     }
 }

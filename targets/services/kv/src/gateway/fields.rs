@@ -10,8 +10,8 @@ type Result<T> = std::result::Result<T, Problem>;
 
 pub(super) struct Fields(Map<String, Value>);
 
-fn wrong(name: &str, wanted: &str, value: &Value) -> Problem {
-    Problem::Malformed(format!("`{name}` takes {wanted}, not {value}"))
+fn wrong(name: &str, expected: &str, value: &Value) -> Problem {
+    Problem::Malformed(format!("`{name}` takes {expected}, not {value}"))
 }
 
 /// The gateway's other spelling of a name: `range_end` is `rangeEnd` as well.
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn errors_name_the_invalid_field() {
         let mut fields = Fields::of(json!({ "limit": -1, "key": "?", "order": "UP", "more": 1 })).unwrap();
         let text = |problem: Problem| problem.to_string();
         let number = text(fields.number("limit").unwrap_err());

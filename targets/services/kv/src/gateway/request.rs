@@ -225,18 +225,18 @@ fn watch(fields: &mut Fields) -> Result<Request> {
 mod tests {
     use super::*;
 
-    fn ask(path: &str, body: &str) -> Result<Request> {
+    fn parse_request(path: &str, body: &str) -> Result<Request> {
         request(path, body.as_bytes())
     }
 
     #[test]
-    fn a_transaction_that_only_reads_is_a_read_and_old_only_if_all_of_it_may_be() {
+    fn a_read_only_transaction_is_serializable_only_if_all_its_ops_are() {
         let txn = |more: &str| {
             let body = format!(
                 r#"{{"success":[{{"requestRange":{{"key":"YQ==","serializable":true}}}},
                 {{"request_range":{{"key":"Yg=="{more}}}}}]}}"#
             );
-            match ask("/v3/kv/txn", &body) {
+            match parse_request("/v3/kv/txn", &body) {
                 Ok(Request::Read { serializable, .. }) => serializable,
                 other => panic!("{other:?}"),
             }
@@ -249,16 +249,19 @@ mod tests {
     fn a_compare_takes_the_field_that_its_target_names() {
         let body = r#"{"compare":[{"key":"YQ==","target":"MOD","result":"EQUAL","mod_revision":"5"}],
             "success":[{"requestPut":{"key":"YQ==","value":"Yg=="}}]}"#;
-        let Ok(Request::Write(Command::Do(Op::Txn(txn)))) = ask("/v3/kv/txn", body) else {
+        let Ok(Request::Write(Command::Do(Op::Txn(txn)))) = parse_request("/v3/kv/txn", body) else {
             panic!("it is not understood")
         };
         assert_eq!((&txn.compare[0].field, txn.success.len()), (&Field::Mod(5), 1));
         let other = body.replace("\"MOD\"", "\"CREATE\"");
-        assert!(ask("/v3/kv/txn", &other).is_err(), "it would compare with 0");
+        assert!(
+            parse_request("/v3/kv/txn", &other).is_err(),
+            "it would compare with 0"
+        );
     }
 
     #[test]
-    fn nonsense_is_refused_with_a_reason() {
+    fn invalid_requests_are_rejected_with_a_reason() {
         for (path, body, reason) in [
             ("/v3/nowhere", "{}", "unknown path /v3/nowhere"),
             ("/v3/kv/range", "{}", "`key` is missing, or empty"),
@@ -273,7 +276,7 @@ mod tests {
                 "unknown field",
             ),
         ] {
-            let error = ask(path, body).unwrap_err().to_string();
+            let error = parse_request(path, body).unwrap_err().to_string();
             assert!(error.contains(reason), "{body}: {error}");
         }
     }

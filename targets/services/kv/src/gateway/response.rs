@@ -30,7 +30,7 @@ pub struct Standing {
 
 /// An object of those fields that are not zero, false or empty.
 fn object<const N: usize>(fields: [(&str, Value); N]) -> Value {
-    let is_told = |value: &Value| match value {
+    let is_emitted = |value: &Value| match value {
         Value::Null | Value::Bool(false) => false,
         Value::String(text) => !text.is_empty() && text != "0",
         Value::Array(list) => !list.is_empty(),
@@ -38,7 +38,7 @@ fn object<const N: usize>(fields: [(&str, Value); N]) -> Value {
     };
     let mut object = Map::new();
     for (name, value) in fields {
-        if is_told(&value) {
+        if is_emitted(&value) {
             object.insert(name.to_owned(), value);
         }
     }
@@ -81,18 +81,18 @@ fn key_values(all: &[(Bytes, KeyValue)]) -> Value {
 
 /// The answer to a request that was carried out.
 #[must_use]
-pub fn response(header: Header, revision: u64, told: &Told) -> Value {
+pub fn response(header: Header, revision: u64, output: &Told) -> Value {
     body(
         &header.at(revision),
         &json!({ "revision": number(revision) }),
-        told,
+        output,
     )
 }
 
 /// The answer with this header, and another for those within it.
-fn body(header: &Value, inner: &Value, told: &Told) -> Value {
+fn body(header: &Value, inner: &Value, output: &Told) -> Value {
     let header = ("header", header.clone());
-    match told {
+    match output {
         Told::Range(Found { kvs, count }) => {
             let more = *count > kvs.len() as u64 && !kvs.is_empty();
             object([
@@ -111,20 +111,23 @@ fn body(header: &Value, inner: &Value, told: &Told) -> Value {
             ("deleted", number(*deleted)),
             ("prev_kvs", key_values(previous)),
         ]),
-        Told::Txn { succeeded, told } => {
-            let part = |told: &Told| {
-                let name = match told {
+        Told::Txn {
+            succeeded,
+            told: output,
+        } => {
+            let part = |output: &Told| {
+                let name = match output {
                     Told::Range(_) => "response_range",
                     Told::Put(_) => "response_put",
                     Told::Delete { .. } => "response_delete_range",
                     _ => "response_txn",
                 };
-                object([(name, body(inner, inner, told))])
+                object([(name, body(inner, inner, output))])
             };
             object([
                 header,
                 ("succeeded", (*succeeded).into()),
-                ("responses", told.iter().map(part).collect()),
+                ("responses", output.iter().map(part).collect()),
             ])
         }
         Told::Granted { id, ttl_s } => object([header, ("ID", number(*id)), ("TTL", number(*ttl_s))]),
@@ -227,14 +230,14 @@ mod tests {
     const HEADER: Header = Header { member: 2, term: 3 };
 
     #[test]
-    fn what_is_zero_false_or_empty_is_left_out() {
+    fn default_values_are_omitted() {
         let nothing = response(HEADER, 4, &Told::Range(Found::default()));
         let header = json!({ "cluster_id": "1", "member_id": "2", "revision": "4", "raft_term": "3" });
         assert_eq!(nothing, json!({ "header": header }));
     }
 
     #[test]
-    fn the_parts_of_a_transaction_say_what_they_are() {
+    fn transaction_responses_are_tagged_by_type() {
         let txn = Told::Txn {
             succeeded: true,
             told: vec![
@@ -245,13 +248,13 @@ mod tests {
                 },
             ],
         };
-        let told = response(HEADER, 4, &txn);
-        assert_eq!(told["succeeded"], json!(true));
+        let output = response(HEADER, 4, &txn);
+        assert_eq!(output["succeeded"], json!(true));
         assert_eq!(
-            told["responses"][0],
+            output["responses"][0],
             json!({ "response_put": { "header": { "revision": "4" } } })
         );
-        let inner = &told["responses"][1]["response_txn"];
+        let inner = &output["responses"][1]["response_txn"];
         assert_eq!(inner.get("succeeded"), None);
         assert!(inner["responses"][0].get("response_range").is_some());
     }

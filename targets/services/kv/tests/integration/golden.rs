@@ -10,7 +10,7 @@ use splitbrain_kv::{Change, Command, Compare, Condition, Field, Kv, Op, Put, Que
 
 /// What a client does.
 #[derive(goldenscript::Command)]
-enum Order {
+enum ScriptCommand {
     /// Stores a value; with `guard`, only while that key was last put at `revision`, which is 0 where it is not there.
     Put {
         key: String,
@@ -36,24 +36,24 @@ enum Order {
 }
 
 #[derive(Default)]
-struct Board {
+struct ScriptRunner {
     kv: Kv,
     version: u64,
 }
 
-impl Board {
+impl ScriptRunner {
     fn execute(&mut self, command: &Command) -> splitbrain_kv::Answer {
         self.version += 1;
         self.kv.execute(Version(self.version), command)
     }
 }
 
-impl Runner for Board {
-    type Command = Order;
+impl Runner for ScriptRunner {
+    type Command = ScriptCommand;
 
-    fn run(&mut self, order: &Order, _context: &Context) -> Result<String, Box<dyn Error>> {
-        let answer = match order {
-            Order::Put {
+    fn run(&mut self, script_command: &ScriptCommand, _context: &Context) -> Result<String, Box<dyn Error>> {
+        let response = match script_command {
+            ScriptCommand::Put {
                 key,
                 value,
                 lease,
@@ -77,22 +77,22 @@ impl Runner for Board {
                     failure: Vec::new(),
                 })))
             }
-            Order::Get { key, revision } => self.kv.look(&Query::Do(Op::Range(Range {
+            ScriptCommand::Get { key, revision } => self.kv.look(&Query::Do(Op::Range(Range {
                 key: key.clone().into(),
                 revision: revision.unwrap_or(0),
                 ..Range::default()
             }))),
-            Order::Watch(from) => self.kv.look(&Query::Changes {
+            ScriptCommand::Watch(from) => self.kv.look(&Query::Changes {
                 key: vec![0],
                 end: vec![0],
                 from: *from,
             }),
-            Order::Compact(revision) => self.execute(&Command::Compact(*revision)),
-            Order::Grant(id) => self.execute(&Command::Grant { id: *id, ttl_s: 1 }),
-            Order::Revoke(id) => self.execute(&Command::Revoke(*id)),
+            ScriptCommand::Compact(revision) => self.execute(&Command::Compact(*revision)),
+            ScriptCommand::Grant(id) => self.execute(&Command::Grant { id: *id, ttl_s: 1 }),
+            ScriptCommand::Revoke(id) => self.execute(&Command::Revoke(*id)),
         };
         let text = String::from_utf8_lossy;
-        let told = match &answer.told {
+        let output = match &response.told {
             Ok(Told::Txn { succeeded: true, .. }) => "stored".to_owned(),
             Ok(Told::Txn { .. }) => "not stored".to_owned(),
             Ok(Told::Range(found)) => match found.kvs.first() {
@@ -102,23 +102,23 @@ impl Runner for Board {
                 None => "nothing".to_owned(),
             },
             Ok(Told::Changes { changes, .. }) => {
-                let tell = |(revision, Change { key, now }): &(u64, Change)| {
+                let describe = |(revision, Change { key, now }): &(u64, Change)| {
                     let (key, now) = (String::from_utf8_lossy(key), now.as_ref());
                     let now = now.map_or("deleted".into(), |held| String::from_utf8_lossy(&held.value));
                     format!("{key} {now} at {revision}")
                 };
-                changes.iter().map(tell).collect::<Vec<_>>().join(", ")
+                changes.iter().map(describe).collect::<Vec<_>>().join(", ")
             }
             Ok(other) => format!("{other:?}"),
             Err(refused) => refused.to_string(),
         };
-        Ok(format!("revision {}: {told}", answer.revision))
+        Ok(format!("revision {}: {output}", response.revision))
     }
 }
 
 #[test]
-fn scripts_tell_their_stories() {
+fn golden_scripts_match() {
     for script in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts")).unwrap() {
-        goldenscript::run(&mut Board::default(), script.unwrap().path()).unwrap();
+        goldenscript::run(&mut ScriptRunner::default(), script.unwrap().path()).unwrap();
     }
 }

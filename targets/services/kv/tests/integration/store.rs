@@ -147,7 +147,7 @@ proptest! {
     /// Each revision can be read as it was, also by a replica that begins with a snapshot; and what a watch tells leads from any
     /// revision to the last.
     #[test]
-    fn every_revision_stays_as_it_was(ops in prop::collection::vec(op(), 0..40), compacted in 0..40u64) {
+    fn past_revisions_are_immutable(ops in prop::collection::vec(op(), 0..40), compacted in 0..40u64) {
         let (mut store, mut held) = (Store::default(), BTreeMap::new());
         let mut revisions = vec![held.clone()];
         for op in ops {
@@ -169,34 +169,34 @@ proptest! {
             }
         }
         let first = if compacts { compacted + 1 } else { 1 };
-        let mut told = copy.watched(first).unwrap();
-        told.dedup();
-        prop_assert_eq!(told, (first.max(2)..=last).collect::<Vec<_>>());
+        let mut output = copy.watched(first).unwrap();
+        output.dedup();
+        prop_assert_eq!(output, (first.max(2)..=last).collect::<Vec<_>>());
         prop_assert!(first == 1 || copy.watched(first - 1).is_err());
     }
 
     #[test]
-    fn bytes_that_are_no_request_change_nothing(bytes: Vec<u8>) {
+    fn a_malformed_command_changes_nothing(bytes: Vec<u8>) {
         let mut store = Store::default();
         if Command::decode(&bytes).is_none() {
-            let answer = Answer::decode(&store.kv.apply(Version(1), &bytes)).unwrap();
-            prop_assert_eq!(answer.told, Err(Refused::Malformed));
+            let response = Answer::decode(&store.kv.apply(Version(1), &bytes)).unwrap();
+            prop_assert_eq!(response.told, Err(Refused::Malformed));
             prop_assert_eq!(store.kv, Kv::default());
         }
     }
 }
 
 #[test]
-fn a_transaction_replaces_what_it_compared() {
+fn a_transaction_replaces_the_compared_value() {
     for (mutant, replaced) in [(None, false), (Some(Mutant::CompareOlder), true)] {
         let mut store = mutant.map_or_else(Store::default, Store::with);
         let read = store.write(put("a", "1")).revision;
         store.write(put("a", "2"));
         let late = store.write(replace("a", read, "late"));
-        let told = Vec::from([Told::Put(None)]);
+        let output = Vec::from([Told::Put(None)]);
         let done = Told::Txn {
             succeeded: true,
-            told,
+            told: output,
         };
         assert_eq!(late.told == Ok(done), replaced, "{mutant:?}");
     }
@@ -224,8 +224,8 @@ fn a_transaction_changes_a_key_once_or_nothing_at_all() {
 
 /// A key that was given back, and taken by somebody else with another lease, stays when the first lease ends.
 #[test]
-fn a_lease_takes_along_what_it_has_when_it_ends() {
-    for (mutant, stays) in [(None, true), (Some(Mutant::LeaseKeepsKey), false)] {
+fn an_expiring_lease_deletes_its_keys() {
+    for (mutant, survives) in [(None, true), (Some(Mutant::LeaseKeepsKey), false)] {
         let mut store = mutant.map_or_else(Store::default, Store::with);
         let [first, second] = [store.grant(), store.grant()];
         store.write(leased("a", "first", first));
@@ -233,14 +233,14 @@ fn a_lease_takes_along_what_it_has_when_it_ends() {
         store.write(leased("a", "second", second));
         let renewed = store.kv.leases().find(|(id, ..)| *id == first).unwrap().1;
         store.execute(&Command::End { id: first, renewed });
-        assert_eq!(store.held(0).unwrap().len() == 1, stays, "{mutant:?}");
+        assert_eq!(store.held(0).unwrap().len() == 1, survives, "{mutant:?}");
         store.execute(&Command::Revoke(second));
         assert!(store.held(0).unwrap().is_empty());
     }
 }
 
 #[test]
-fn a_lease_that_was_renewed_does_not_end() {
+fn a_renewed_lease_does_not_expire() {
     let mut store = Store::default();
     let lease = store.grant();
     store.write(leased("a", "", lease));
@@ -254,7 +254,7 @@ fn a_lease_that_was_renewed_does_not_end() {
 }
 
 #[test]
-fn the_other_planted_bugs_show_at_once() {
+fn the_other_mutants_fail_immediately() {
     let mut store = Store::with(Mutant::EqualPutWithoutRevision);
     let revisions = [(); 2].map(|()| store.write(put("a", "")).revision);
     assert_eq!(revisions[0], revisions[1]);

@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_of_unknown_fate_are_info() {
+    fn indeterminate_writes_are_info() {
         let indefinite = (0..=u16::MAX)
             .map(ErrorCode)
             .filter(|&code| outcome_of(code, false) == Outcome::Info);

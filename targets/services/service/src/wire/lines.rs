@@ -121,7 +121,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn cutting_does_not_depend_on_how_the_bytes_arrive(
+        fn line_splitting_is_independent_of_chunking(
             text in "[ab\n]{0,60}",
             cuts in prop::collection::vec(0..60usize, 0..6),
         ) {
@@ -130,7 +130,7 @@ mod tests {
             cuts.extend([0, bytes.len()]);
             cuts.sort_unstable();
             let pieces: Vec<&[u8]> = cuts.windows(2).map(|pair| &bytes[pair[0]..pair[1]]).collect();
-            let whole: Vec<_> = bytes.split_inclusive(|&byte| byte == b'\n').filter_map(|l| l.strip_suffix(b"\n"))
+            let expected: Vec<_> = bytes.split_inclusive(|&byte| byte == b'\n').filter_map(|l| l.strip_suffix(b"\n"))
                 .map(|line| if line.len() > 5 { Err(LineTooLong { limit: 5 }) } else { Ok(line.to_vec()) })
                 .collect();
             let mut lines = cut(5, &pieces);
@@ -139,7 +139,7 @@ mod tests {
             if rest.len() > 5 {
                 prop_assert_eq!(lines.pop(), Some(Err(LineTooLong { limit: 5 })));
             }
-            prop_assert_eq!(lines, whole);
+            prop_assert_eq!(lines, expected);
         }
     }
 }

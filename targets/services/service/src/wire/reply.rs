@@ -266,12 +266,12 @@ fn encode(out: &mut Vec<u8>, src: NodeId, dest: &str, body: &impl Serialize) {
 
 /// The fields that every answer has, and then those of this one.
 fn completed(common: Fields<'_>, body: &Map<String, Value>) -> Map<String, Value> {
-    let mut whole = match serde_json::to_value(common) {
+    let mut message = match serde_json::to_value(common) {
         Ok(Value::Object(common)) => common,
         _ => Map::new(),
     };
-    whole.extend(body.clone());
-    whole
+    message.extend(body.clone());
+    message
 }
 
 fn fields(reply: &Reply) -> Fields<'_> {
@@ -292,7 +292,7 @@ fn fields(reply: &Reply) -> Fields<'_> {
         role: role.map(|role| Cow::Borrowed(role.name())),
         term,
         epoch,
-        incarnation: incarnation.map(|Incarnation(life)| life),
+        incarnation: incarnation.map(|Incarnation(number)| number),
         ..Fields::default()
     };
     let kind = match &reply.body {

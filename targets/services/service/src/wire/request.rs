@@ -247,12 +247,12 @@ fn body(fields: Fields<'_>) -> Result<RequestBody<'_>, (ErrorCode, String)> {
 /// A line as a request of another workload than registers, if it is one.
 fn other(line: &[u8]) -> Option<Request<'static>> {
     #[derive(Deserialize)]
-    struct Whole {
+    struct WireMessage {
         src: String,
         dest: String,
         body: Map<String, Value>,
     }
-    let Whole { src, dest, mut body } = serde_json::from_slice(line).ok()?;
+    let WireMessage { src, dest, mut body } = serde_json::from_slice(line).ok()?;
     let kind = body.get("type")?.as_str()?;
     if TYPES.contains(&kind) && !body.contains_key("workload") {
         return None;
@@ -337,18 +337,18 @@ pub fn encode_request(out: &mut Vec<u8>, request: &Request<'_>) {
 
 fn encode_other(out: &mut Vec<u8>, request: &Request<'_>, mut body: Map<String, Value>) {
     #[derive(Serialize)]
-    struct Whole<'a> {
+    struct WireMessage<'a> {
         src: &'a str,
         dest: &'a str,
         body: Map<String, Value>,
     }
     body.insert("msg_id".to_owned(), request.msg_id.into());
-    let whole = Whole {
+    let message = WireMessage {
         src: &request.src,
         dest: &request.dest,
         body,
     };
-    serde_json::to_writer(&mut *out, &whole).expect("JSON always encodes into a vector");
+    serde_json::to_writer(&mut *out, &message).expect("JSON always encodes into a vector");
     out.push(b'\n');
 }
 
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn what_other_workloads_ask_for_is_handed_on_as_it_is() {
+    fn requests_of_other_workloads_are_passed_through() {
         for body in [
             r#"{"type":"txn","txn":[["r",1,null]],"msg_id":2}"#,
             r#"{"type":"send","key":"k","msg":[1],"msg_id":2}"#,
@@ -416,14 +416,14 @@ mod tests {
     }
 
     #[test]
-    fn a_field_of_a_wrong_type_is_malformed_but_answered_to_its_sender() {
+    fn a_mistyped_field_gets_an_error_reply_to_its_sender() {
         let error = rejected(r#"{"src":"c1","dest":"n1","body":{"type":"read","msg_id":2,"key":"three"}}"#);
         assert_eq!((error.msg_id, error.src.as_deref()), (Some(2), Some("c1")));
         assert_eq!(error.code, ErrorCode::MALFORMED_REQUEST);
     }
 
     #[test]
-    fn a_line_that_is_no_json_is_malformed() {
+    fn invalid_json_is_malformed() {
         let error = rejected("GET / HTTP/1.1");
         assert_eq!((error.msg_id, error.src), (None, None));
         assert!(error.text.starts_with("not a request: "), "{}", error.text);

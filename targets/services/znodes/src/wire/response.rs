@@ -45,10 +45,10 @@ pub fn event(event: Event, path: &str) -> Vec<u8> {
 
 /// The answer to a request.
 #[must_use]
-pub fn reply(request: &Request, answer: &Answer) -> Vec<u8> {
-    let Version(zxid) = answer.zxid;
+pub fn reply(request: &Request, response: &Answer) -> Vec<u8> {
+    let Version(zxid) = response.zxid;
     let header = |error: Error| Writer::new().int(request.xid).long(zxid).int(error as i32);
-    match &answer.told {
+    match &response.told {
         Err(error) => header(*error),
         Ok(Told::All(all)) if matches!(request.operation, op::MULTI | op::MULTI_READ) => {
             let parts = request.parts.iter().zip(all);
@@ -57,13 +57,13 @@ pub fn reply(request: &Request, answer: &Answer) -> Vec<u8> {
         }
         // A request of one step.
         Ok(Told::All(all)) => match all.first() {
-            Some(Ok(told)) => brought(header(Error::None), request.operation, told),
+            Some(Ok(output)) => encode_output(header(Error::None), request.operation, output),
             Some(Err(error)) => header(*error),
             None => header(Error::None),
         },
-        Ok(told) => match &request.what {
+        Ok(output) => match &request.what {
             What::Sync(path) => header(Error::None).buffer(path.as_bytes()),
-            _ => brought(header(Error::None), request.operation, told),
+            _ => encode_output(header(Error::None), request.operation, output),
         },
     }
     .bytes()
@@ -72,7 +72,7 @@ pub fn reply(request: &Request, answer: &Answer) -> Vec<u8> {
 /// What one of several came to, behind what it is.
 fn several(frame: Writer, operation: i32, part: &Result<Told, Error>) -> Writer {
     match part {
-        Ok(told) => brought(frame.int(operation).flag(false).int(0), operation, told),
+        Ok(output) => encode_output(frame.int(operation).flag(false).int(0), operation, output),
         Err(error) => {
             let error = *error as i32;
             frame.int(op::ERROR).flag(false).int(error).int(error)
@@ -81,8 +81,8 @@ fn several(frame: Writer, operation: i32, part: &Result<Told, Error>) -> Writer 
 }
 
 /// What an operation brought, in the record that is its own.
-fn brought(frame: Writer, operation: i32, told: &Told) -> Writer {
-    match told {
+fn encode_output(frame: Writer, operation: i32, output: &Told) -> Writer {
+    match output {
         Told::Created(path, _) if operation == op::CREATE => frame.buffer(path.as_bytes()),
         Told::Created(path, stat) => frame.buffer(path.as_bytes()).stat(stat),
         Told::Stat(stat) => frame.stat(stat),

@@ -11,7 +11,7 @@ use splitbrain_znodes::{ANY_VERSION, Command, Create, Query, Step, Told, Watches
 
 /// What a client does. It has a session from its first order on.
 #[derive(goldenscript::Command)]
-enum Order {
+enum ScriptCommand {
     /// `create a /lock/n- ephemeral sequential`.
     Create {
         client: String,
@@ -50,13 +50,13 @@ enum Order {
 }
 
 #[derive(Default)]
-struct Board {
+struct ScriptRunner {
     tree: Znodes,
     zxid: u64,
     clients: BTreeMap<String, (u64, Watches)>,
 }
 
-impl Board {
+impl ScriptRunner {
     fn execute(&mut self, command: &Command) -> Result<Told, splitbrain_znodes::Error> {
         self.zxid += 1;
         self.tree.execute(Version(self.zxid), command).told
@@ -91,19 +91,19 @@ impl Board {
             let Ok(Told::Changes(changes)) = self.tree.look(&Query::Changes(watches.seen())).told else {
                 panic!("{name} lost touch");
             };
-            let told = watches.advance(&changes, Version(self.zxid)).into_iter();
-            notices.extend(told.map(|(event, path)| format!("  {name} is told: {event:?} {path}")));
+            let output = watches.advance(&changes, Version(self.zxid)).into_iter();
+            notices.extend(output.map(|(event, path)| format!("  {name} is told: {event:?} {path}")));
         }
         notices
     }
 }
 
-impl Runner for Board {
-    type Command = Order;
+impl Runner for ScriptRunner {
+    type Command = ScriptCommand;
 
-    fn run(&mut self, order: &Order, _context: &Context) -> Result<String, Box<dyn Error>> {
-        let (client, told) = match order {
-            Order::Create { client, path, flags } => {
+    fn run(&mut self, script_command: &ScriptCommand, _context: &Context) -> Result<String, Box<dyn Error>> {
+        let (client, output) = match script_command {
+            ScriptCommand::Create { client, path, flags } => {
                 let create = Create {
                     path: path.clone(),
                     data: Vec::new(),
@@ -112,7 +112,7 @@ impl Runner for Board {
                 };
                 (client, self.step(client, Step::Create(create)))
             }
-            Order::Set {
+            ScriptCommand::Set {
                 client,
                 path,
                 data,
@@ -122,25 +122,25 @@ impl Runner for Board {
                 let version = version.unwrap_or(ANY_VERSION);
                 (client, self.step(client, Step::Set { path, data, version }))
             }
-            Order::Delete { client, path } => {
+            ScriptCommand::Delete { client, path } => {
                 let (path, version) = (path.clone(), ANY_VERSION);
                 (client, self.step(client, Step::Delete { path, version }))
             }
-            Order::Get { client, path } => (client, self.tree.look(&Query::Data(path.clone())).told),
-            Order::Exists { client, path } => {
+            ScriptCommand::Get { client, path } => (client, self.tree.look(&Query::Data(path.clone())).told),
+            ScriptCommand::Exists { client, path } => {
                 self.client(client).1.watch_data(path);
                 (client, self.tree.look(&Query::Exists(path.clone())).told)
             }
-            Order::Children { client, path } => {
+            ScriptCommand::Children { client, path } => {
                 self.client(client).1.watch_children(path);
                 (client, self.tree.look(&Query::Children(path.clone())).told)
             }
-            Order::Close(client) => {
+            ScriptCommand::Close(client) => {
                 let (session, _) = self.clients.remove(client).ok_or("there is no such client")?;
                 (client, self.execute(&Command::Close(session)))
             }
         };
-        let answer = match told {
+        let response = match output {
             Ok(Told::Created(path, _)) => format!("created {path}"),
             Ok(Told::Stat(stat)) => format!("version {}", stat.version),
             Ok(Told::Data(data, stat)) => format!("{:?}, version {}", String::from_utf8(data)?, stat.version),
@@ -148,15 +148,15 @@ impl Runner for Board {
             Ok(other) => format!("{other:?}"),
             Err(error) => format!("refused, {error:?}"),
         };
-        Ok([vec![format!("{client}: {answer}")], self.notices()]
+        Ok([vec![format!("{client}: {response}")], self.notices()]
             .concat()
             .join("\n"))
     }
 }
 
 #[test]
-fn scripts_tell_their_stories() {
+fn golden_scripts_match() {
     for script in fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts")).unwrap() {
-        goldenscript::run(&mut Board::default(), script.unwrap().path()).unwrap();
+        goldenscript::run(&mut ScriptRunner::default(), script.unwrap().path()).unwrap();
     }
 }

@@ -113,7 +113,7 @@ fn delete(path: &str) -> Step {
 }
 
 #[test]
-fn a_number_is_given_once() {
+fn sequence_numbers_are_unique() {
     for (mutant, is_same) in [(None, false), (Some(Mutant::SequenceNumberTwice), true)] {
         let mut tree = Tree::new(mutant);
         tree.step(create("/queue")).unwrap();
@@ -124,22 +124,22 @@ fn a_number_is_given_once() {
 }
 
 #[test]
-fn of_several_steps_all_happen_or_none() {
-    for (mutant, stays) in [(None, false), (Some(Mutant::MultiInParts), true)] {
+fn multi_is_atomic() {
+    for (mutant, survives) in [(None, false), (Some(Mutant::MultiInParts), true)] {
         let mut tree = Tree::new(mutant);
         tree.step(create("/a")).unwrap();
         let before = tree.state.clone();
-        let told = tree.steps(vec![
+        let output = tree.steps(vec![
             set("/a", "1", 0),
             create("/a/b"),
             set("/b", "1", 0),
             delete("/a/b"),
         ]);
         let expected = [Error::None, Error::None, Error::NoNode, Error::NotTried].map(Err);
-        assert_eq!(told, expected);
-        assert_eq!(tree.data("/a").unwrap() == "1", stays, "{mutant:?}");
-        assert_eq!(tree.children("/a").is_empty(), !stays);
-        if !stays {
+        assert_eq!(output, expected);
+        assert_eq!(tree.data("/a").unwrap() == "1", survives, "{mutant:?}");
+        assert_eq!(tree.children("/a").is_empty(), !survives);
+        if !survives {
             // But for the version that it stands at.
             let changes = |state: &Znodes| state.look(&Query::Changes(Version(0))).told;
             assert_eq!(changes(&tree.state), changes(&before));
@@ -148,7 +148,7 @@ fn of_several_steps_all_happen_or_none() {
 }
 
 #[test]
-fn data_is_replaced_by_who_has_read_it() {
+fn set_data_requires_the_current_version() {
     for (mutant, is_taken) in [(None, false), (Some(Mutant::SetTakesOlderVersion), true)] {
         let mut tree = Tree::new(mutant);
         tree.step(create("/a")).unwrap();
@@ -158,8 +158,8 @@ fn data_is_replaced_by_who_has_read_it() {
 }
 
 #[test]
-fn a_session_takes_its_own_nodes_along() {
-    for (mutant, stays) in [(None, true), (Some(Mutant::SessionEndTakesNewest), false)] {
+fn closing_a_session_deletes_its_ephemeral_nodes() {
+    for (mutant, survives) in [(None, true), (Some(Mutant::SessionEndTakesNewest), false)] {
         let mut tree = Tree::new(mutant);
         let [old, new] = [tree.begin(), tree.begin()];
         tree.steps_of(old, vec![ephemeral("/old"), create("/kept")]);
@@ -167,7 +167,7 @@ fn a_session_takes_its_own_nodes_along() {
         tree.execute(&Command::Close(old)).unwrap();
         assert_eq!(tree.data("/old"), Err(Error::NoNode));
         assert!(tree.data("/kept").is_ok());
-        assert_eq!(tree.data("/new").is_ok(), stays, "{mutant:?}");
+        assert_eq!(tree.data("/new").is_ok(), survives, "{mutant:?}");
         let late = Command::Do {
             session: old,
             at_ms: 0,
@@ -178,7 +178,7 @@ fn a_session_takes_its_own_nodes_along() {
 }
 
 #[test]
-fn a_session_that_was_heard_of_does_not_end() {
+fn a_touched_session_does_not_expire() {
     let mut tree = Tree::new(None);
     let session = tree.begin();
     let heard = Version(session);
@@ -191,7 +191,7 @@ fn a_session_that_was_heard_of_does_not_end() {
 }
 
 #[test]
-fn the_other_planted_bugs_show_at_once() {
+fn the_other_mutants_fail_immediately() {
     let mut tree = Tree::new(Some(Mutant::ChildrenMissLast));
     tree.step(create("/a")).unwrap();
     assert!(tree.children("/").is_empty());
@@ -203,7 +203,7 @@ fn the_other_planted_bugs_show_at_once() {
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn invalid_operations_are_rejected() {
     let mut tree = Tree::new(None);
     tree.step(ephemeral("/e")).unwrap();
     tree.step(create("/a")).unwrap();
@@ -237,7 +237,7 @@ fn step() -> impl Strategy<Value = Step> {
 proptest! {
     /// What failed leaves nothing behind, nor does a restart from a snapshot; and the changes that are told are those that happened.
     #[test]
-    fn what_failed_never_was(all in prop::collection::vec(prop::collection::vec(step(), 1..4), 0..30)) {
+    fn a_failed_operation_has_no_effect(all in prop::collection::vec(prop::collection::vec(step(), 1..4), 0..30)) {
         let mut tree = Tree::new(None);
         for steps in all {
             let state = |tree: &Tree| {

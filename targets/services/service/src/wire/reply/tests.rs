@@ -39,7 +39,7 @@ fn a_read_reply_is_written_as_documented() {
 }
 
 #[test]
-fn answers_of_other_workloads_come_back_as_they_were() {
+fn replies_of_other_workloads_round_trip() {
     let Value::Object(body) = serde_json::json!({"type": "read_ok", "value": [1, 2], "more": {"a": null}})
     else {
         unreachable!("it is an object");
@@ -74,7 +74,7 @@ fn a_read_reply_without_a_value_is_unreadable() {
 }
 
 #[test]
-fn a_failed_compare_carries_what_it_found() {
+fn a_failed_compare_includes_the_value_found() {
     let body = ReplyBody::Error {
         code: ErrorCode::PRECONDITION_FAILED,
         text: "expected 1".into(),
@@ -92,7 +92,7 @@ fn a_compare_on_a_register_never_written_found_null() {
 }
 
 #[test]
-fn codes_of_any_size_are_read_and_none_is_taken_for_another() {
+fn error_codes_of_any_size_stay_distinct() {
     for code in ["65547", "4294967307", "-11", "-2147483637", "11.0", "1e300"] {
         let line = format!(
             r#"{{"src":"n1","dest":"c1","body":{{"type":"error","in_reply_to":1,"code":{code},"text":"why"}}}}"#
@@ -123,7 +123,7 @@ fn a_reply_without_a_version_is_unreadable() {
 }
 
 #[test]
-fn unknown_fields_are_passed_over_and_who_served_may_be_left_out() {
+fn unknown_fields_are_ignored_and_served_is_optional() {
     let line =
         br#"{"src":"n1","dest":"c1","id":5,"body":{"type":"write_ok","msg_id":8,"in_reply_to":1,"version":3}}"#;
     let reply = decode_reply(line).unwrap();
