@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_command_line_is_understood() {
+    fn a_full_command_line_is_parsed() {
         let args = parse(
             "--members 1,2 --peer 1=127.0.0.1:2 --peer 2=127.0.0.2:2 --option a=1 --option b=x=y \
              --clock-rate 1.5 --mutant m --seed 7 --log debug",
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_by_the_parser() {
+    fn invalid_arguments_are_rejected() {
         for nonsense in [
             "--members 0 --peer 1=127.0.0.1:2",
             "--members 1 --peer 0=127.0.0.1:2",
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn contradictions_are_named() {
+    fn conflicting_arguments_are_reported() {
         let contradiction = |more: &str| parse(more).unwrap().peer_addrs().unwrap_err();
         let cases = [
             (

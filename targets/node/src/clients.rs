@@ -19,7 +19,7 @@ use tokio::sync::{Notify, mpsc};
 
 use crate::host::Input;
 use crate::protocols::Hosted;
-use crate::services::{Asker, Door, accept};
+use crate::services::{NodeHandle, Requester, accept};
 
 /// What a client asks of the core or its host, of the shell's own types.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub(crate) enum ClientRequest {
     /// A command in the service's own encoding.
     Write(Vec<u8>),
     /// A query of what this node has applied, whoever leads. It may be old.
-    Look(Vec<u8>),
+    LocalQuery(Vec<u8>),
     Status,
     Members,
     ChangeMembers(Vec<NodeId>),
@@ -106,7 +106,7 @@ pub(crate) struct ReplyTo {
 impl ReplyTo {
     /// A request of a new connection that nobody is at the other end of.
     #[cfg(test)]
-    pub(crate) fn nobody() -> Self {
+    pub(crate) fn detached() -> Self {
         Self {
             outbox: Arc::new(Outbox::new()),
             client: Arc::from(""),
@@ -118,7 +118,7 @@ impl ReplyTo {
     /// What the state machine answered, in the form of the request.
     pub(crate) fn body(&self, result: &[u8]) -> ReplyBody {
         match (Answer::decode(result), &self.form) {
-            (Ok(Answer::Steps(brought)), Some(form)) => ReplyBody::Other(form.answer(brought)),
+            (Ok(Answer::Steps(results)), Some(form)) => ReplyBody::Other(form.answer(results)),
             (Ok(answer), _) => answer.into(),
             (Err(error), _) => ReplyBody::error(ErrorCode::CRASH, error.to_string()),
         }
@@ -156,16 +156,16 @@ impl Capabilities {
 }
 
 /// Accepts clients for ever, and hands their requests to the core.
-pub(crate) async fn accept_clients(listener: TcpListener, door: Door, capabilities: Capabilities) {
+pub(crate) async fn accept_clients(listener: TcpListener, handle: NodeHandle, capabilities: Capabilities) {
     accept(listener, |stream| {
         let connection = Connection {
-            me: door.me,
+            me: handle.me,
             capabilities,
             outbox: Arc::new(Outbox::new()),
             client: Arc::from(""),
             handed: 0,
         };
-        let inputs = door.inputs.clone();
+        let inputs = handle.inputs.clone();
         async move { connection.serve(stream, &inputs).await }
     })
     .await;
@@ -224,8 +224,8 @@ impl Connection {
                 Ok((reply_to, request)) => {
                     self.handed += 1;
                     // A send that fails finds the node stopping: the client sees its connection close.
-                    let asker = Asker::Line(reply_to);
-                    let _ = inputs.send(Input::Client { asker, request }).await;
+                    let requester = Requester::Line(reply_to);
+                    let _ = inputs.send(Input::Client { requester, request }).await;
                 }
                 Err(Rejected {
                     msg_id,

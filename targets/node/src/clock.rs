@@ -43,14 +43,14 @@ impl FromStr for ClockRate {
 /// are the same clock.
 #[derive(Clone, Debug)]
 pub struct ShellClock {
-    course: Arc<Mutex<Course>>,
+    state: Arc<Mutex<ClockState>>,
     /// Told at each change of course: whoever sleeps until a time of this clock must look again.
     changed: Arc<Notify>,
 }
 
 /// What the clock shows from some moment on.
 #[derive(Clone, Copy, Debug)]
-struct Course {
+struct ClockState {
     since: Instant,
     /// What it should show at that moment, in microseconds: negative if it was set back further than it had run.
     micros: i64,
@@ -63,14 +63,14 @@ impl ShellClock {
     /// A clock that shows 0 now.
     #[must_use]
     pub fn start(rate: ClockRate) -> Self {
-        let course = Course {
+        let state = ClockState {
             since: Instant::now(),
             micros: 0,
             rate,
             floor: Time(0),
         };
         Self {
-            course: Arc::new(Mutex::new(course)),
+            state: Arc::new(Mutex::new(state)),
             changed: Arc::new(Notify::new()),
         }
     }
@@ -78,46 +78,46 @@ impl ShellClock {
     /// The time that the clock shows.
     #[must_use]
     pub fn now(&self) -> Time {
-        self.course().at(Instant::now())
+        self.state().at(Instant::now())
     }
 
     /// The earliest real moment at which the clock, as it runs now, shows `time` or later.
     #[must_use]
     pub fn instant_of(&self, time: Time) -> Instant {
-        self.course().instant_of(time, Instant::now())
+        self.state().instant_of(time, Instant::now())
     }
 
     /// Sets the clock ahead by so many microseconds, or back.
     pub fn jump(&self, micros: i64) {
-        self.alter(|course| course.micros = course.micros.saturating_add(micros));
+        self.alter(|state| state.micros = state.micros.saturating_add(micros));
     }
 
     /// Lets the clock run at another rate from now on.
     pub fn set_rate(&self, rate: ClockRate) {
-        self.alter(|course| course.rate = rate);
+        self.alter(|state| state.rate = rate);
     }
 
     /// Waits until the clock was bent, since the last wait.
-    pub(crate) async fn bent(&self) {
+    pub(crate) async fn adjusted(&self) {
         self.changed.notified().await;
     }
 
-    fn alter(&self, change: impl FnOnce(&mut Course)) {
+    fn alter(&self, change: impl FnOnce(&mut ClockState)) {
         {
-            let mut course = self.course();
-            *course = course.anchored_at(Instant::now());
-            change(&mut course);
+            let mut state = self.state();
+            *state = state.anchored_at(Instant::now());
+            change(&mut state);
         }
         self.changed.notify_one();
     }
 
-    fn course(&self) -> MutexGuard<'_, Course> {
+    fn state(&self) -> MutexGuard<'_, ClockState> {
         // A course is changed as a whole.
-        self.course.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Course {
+impl ClockState {
     fn at(&self, now: Instant) -> Time {
         Time(u64::try_from(self.should_show(now)).unwrap_or(0)).max(self.floor)
     }
@@ -157,8 +157,8 @@ mod tests {
 
     use super::*;
 
-    fn course(rate: f64) -> Course {
-        Course {
+    fn state(rate: f64) -> ClockState {
+        ClockState {
             since: Instant::now(),
             micros: 0,
             rate: ClockRate(rate),
@@ -166,50 +166,50 @@ mod tests {
         }
     }
 
-    fn after(course: &Course, elapsed: Duration) -> Time {
-        course.at(course.since + elapsed)
+    fn after(state: &ClockState, elapsed: Duration) -> Time {
+        state.at(state.since + elapsed)
     }
 
     #[test]
-    fn a_rate_bends_the_time_shown() {
+    fn the_rate_scales_the_clock() {
         let second = Duration::from_secs(1);
-        assert_eq!(after(&course(1.0), second), Time(1_000_000));
-        assert_eq!(after(&course(0.5), second), Time(500_000));
-        assert_eq!(after(&course(2.0), second), Time(2_000_000));
+        assert_eq!(after(&state(1.0), second), Time(1_000_000));
+        assert_eq!(after(&state(0.5), second), Time(500_000));
+        assert_eq!(after(&state(2.0), second), Time(2_000_000));
     }
 
     #[test]
-    fn a_time_that_never_comes_is_an_instant_still() {
+    fn an_unreachable_time_still_maps_to_an_instant() {
         let clock = ShellClock::start(ClockRate(0.01));
         assert!(clock.instant_of(Time(u64::MAX)) > Instant::now());
     }
 
     #[test]
-    fn a_clock_that_is_set_back_stands_still_until_it_has_caught_up() {
+    fn a_clock_that_is_set_back_stalls_until_it_catches_up() {
         let millis = Duration::from_millis;
-        let before = course(1.0);
-        let mut course = before.anchored_at(before.since + millis(700));
-        course.micros -= 500_000;
-        assert_eq!(after(&course, millis(0)), Time(700_000));
-        assert_eq!(after(&course, millis(500)), Time(700_000));
-        assert_eq!(after(&course, millis(600)), Time(800_000));
+        let before = state(1.0);
+        let mut state = before.anchored_at(before.since + millis(700));
+        state.micros -= 500_000;
+        assert_eq!(after(&state, millis(0)), Time(700_000));
+        assert_eq!(after(&state, millis(500)), Time(700_000));
+        assert_eq!(after(&state, millis(600)), Time(800_000));
         // Even where that is before it started.
-        course.micros -= 500_000;
-        assert_eq!(after(&course, millis(999)), Time(700_000));
-        assert_eq!(after(&course, millis(1_500)), Time(1_200_000));
+        state.micros -= 500_000;
+        assert_eq!(after(&state, millis(999)), Time(700_000));
+        assert_eq!(after(&state, millis(1_500)), Time(1_200_000));
     }
 
     #[test]
-    fn whoever_waits_for_a_bend_is_told_of_one_that_came_before() {
+    fn an_earlier_adjustment_wakes_the_next_waiter() {
         let clock = ShellClock::start(ClockRate::default());
         clock.jump(60_000_000);
         assert!(clock.now() >= Time(60_000_000));
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        runtime.block_on(clock.bent());
+        runtime.block_on(clock.adjusted());
     }
 
     #[test]
-    fn only_sensible_rates_are_taken() {
+    fn invalid_rates_are_rejected() {
         assert_eq!("1.05".parse(), Ok(ClockRate(1.05)));
         for text in ["0", "-1", "NaN", "inf", "1e9", "fast", ""] {
             assert!(text.parse::<ClockRate>().is_err(), "{text}");
@@ -219,27 +219,27 @@ mod tests {
     proptest! {
         // Up to where even the slowest clock stays within the horizon of a day.
         #[test]
-        fn at_the_instant_of_a_time_the_clock_shows_it(
+        fn instant_of_is_the_inverse_of_now(
             rate in 0.01..100.0f64, micros in 0..860_000_000u64, shown in -1_000_000..1_000_000i64,
         ) {
-            let course = Course { micros: shown, ..course(rate) };
-            let instant = course.instant_of(Time(micros), course.since);
-            prop_assert!(course.at(instant) >= Time(micros));
+            let state = ClockState { micros: shown, ..state(rate) };
+            let instant = state.instant_of(Time(micros), state.since);
+            prop_assert!(state.at(instant) >= Time(micros));
         }
 
         #[test]
         fn a_clock_never_runs_backward(
-            bends in prop::collection::vec((0..2_000_000u64, -3_000_000..3_000_000i64, 0.01..100.0f64), 1..20),
+            adjustments in prop::collection::vec((0..2_000_000u64, -3_000_000..3_000_000i64, 0.01..100.0f64), 1..20),
         ) {
-            let mut course = course(1.0);
-            let (mut now, mut shown) = (course.since, Time(0));
-            for (elapsed, jump, rate) in bends {
+            let mut state = state(1.0);
+            let (mut now, mut shown) = (state.since, Time(0));
+            for (elapsed, jump, rate) in adjustments {
                 now += Duration::from_micros(elapsed);
-                course = course.anchored_at(now);
-                course.micros = course.micros.saturating_add(jump);
-                course.rate = ClockRate(rate);
-                prop_assert!(course.at(now) >= shown);
-                shown = course.at(now);
+                state = state.anchored_at(now);
+                state.micros = state.micros.saturating_add(jump);
+                state.rate = ClockRate(rate);
+                prop_assert!(state.at(now) >= shown);
+                shown = state.at(now);
             }
         }
     }

@@ -28,7 +28,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::sleep;
 
-use crate::candor::Candor;
+use crate::byzantine::ByzantineMode;
 use crate::clock::ShellClock;
 
 /// How long the node waits when it cannot take a connection, as for want of descriptors.
@@ -44,47 +44,51 @@ pub(crate) fn listen(path: &Path) -> io::Result<UnixListener> {
 }
 
 /// Carries out orders until the task is dropped.
-pub(crate) async fn accept_orders(listener: UnixListener, clock: ShellClock, candor: Candor) {
+pub(crate) async fn accept_commands(listener: UnixListener, clock: ShellClock, byzantine: ByzantineMode) {
     loop {
         match listener.accept().await {
-            Ok((stream, _)) => drop(tokio::spawn(take_orders(stream, clock.clone(), candor.clone()))),
+            Ok((stream, _)) => drop(tokio::spawn(serve_commands(
+                stream,
+                clock.clone(),
+                byzantine.clone(),
+            ))),
             // Whoever wanted to connect gets no answer, and so knows.
             Err(_) => sleep(ACCEPT_RETRY).await,
         }
     }
 }
 
-async fn take_orders(stream: UnixStream, clock: ShellClock, candor: Candor) {
-    let (orders, mut answers) = stream.into_split();
-    let mut lines = BufReader::new(orders).lines();
-    while let Ok(Some(order)) = lines.next_line().await {
-        let done = match order.strip_prefix("lie ") {
-            Some(order) => lie(order, &candor),
-            None => carry_out(&order, &clock).map(|()| clock.now().0.to_string()),
+async fn serve_commands(stream: UnixStream, clock: ShellClock, byzantine: ByzantineMode) {
+    let (commands, mut responses) = stream.into_split();
+    let mut lines = BufReader::new(commands).lines();
+    while let Ok(Some(command)) = lines.next_line().await {
+        let done = match command.strip_prefix("lie ") {
+            Some(command) => set_byzantine(command, &byzantine),
+            None => execute(&command, &clock).map(|()| clock.now().0.to_string()),
         };
-        let answer = match done {
-            Ok(told) => format!("{told}\n"),
+        let response = match done {
+            Ok(output) => format!("{output}\n"),
             Err(problem) => format!("error: {problem}\n"),
         };
-        if answers.write_all(answer.as_bytes()).await.is_err() {
+        if responses.write_all(response.as_bytes()).await.is_err() {
             return;
         }
     }
 }
 
-fn lie(order: &str, candor: &Candor) -> Result<String, String> {
-    match order {
-        "on" => candor.set(true),
-        "off" => candor.set(false),
+fn set_byzantine(command: &str, byzantine: &ByzantineMode) -> Result<String, String> {
+    match command {
+        "on" => byzantine.set(true),
+        "off" => byzantine.set(false),
         "show" => {}
-        _ => return Err(format!("`lie {order}` is not a command")),
+        _ => return Err(format!("`lie {command}` is not a command")),
     }
-    tracing::info!(order, "received a Byzantine mode command");
-    Ok(candor.told())
+    tracing::info!(order = command, "received a Byzantine mode command");
+    Ok(byzantine.status())
 }
 
-fn carry_out(order: &str, clock: &ShellClock) -> Result<(), String> {
-    match order.split_once(' ').unwrap_or((order, "")) {
+fn execute(command: &str, clock: &ShellClock) -> Result<(), String> {
+    match command.split_once(' ').unwrap_or((command, "")) {
         ("show", "") => {}
         ("jump", micros) => {
             let micros = micros
@@ -98,7 +102,7 @@ fn carry_out(order: &str, clock: &ShellClock) -> Result<(), String> {
             clock.set_rate(parsed);
             tracing::info!(rate, "the clock rate was set");
         }
-        _ => return Err(format!("`{order}` is not a command")),
+        _ => return Err(format!("`{command}` is not a command")),
     }
     Ok(())
 }
@@ -110,41 +114,57 @@ mod tests {
     use super::*;
     use crate::clock::ClockRate;
 
-    async fn ask(stream: &mut BufReader<UnixStream>, order: &str) -> String {
-        stream.get_mut().write_all(order.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_line(&mut answer).await.unwrap();
-        answer.trim_end().to_owned()
+    async fn send_command(stream: &mut BufReader<UnixStream>, command: &str) -> String {
+        stream.get_mut().write_all(command.as_bytes()).await.unwrap();
+        let mut response = String::new();
+        stream.read_line(&mut response).await.unwrap();
+        response.trim_end().to_owned()
     }
 
     #[tokio::test]
-    async fn orders_bend_the_clock_and_are_answered_by_what_it_shows() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("clock");
+    async fn commands_adjust_the_clock_and_return_its_time() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("clock");
         let clock = ShellClock::start(ClockRate::default());
         drop(listen(&path).unwrap());
         // In place of what the earlier life left.
-        let candor = Candor::default();
-        let orders = tokio::spawn(accept_orders(listen(&path).unwrap(), clock.clone(), candor));
+        let byzantine = ByzantineMode::default();
+        let commands = tokio::spawn(accept_commands(listen(&path).unwrap(), clock.clone(), byzantine));
         let mut stream = BufReader::new(UnixStream::connect(&path).await.unwrap());
         let hour: u64 = 3_600_000_000;
-        let shown: u64 = ask(&mut stream, &format!("jump {hour}\n")).await.parse().unwrap();
+        let shown: u64 = send_command(&mut stream, &format!("jump {hour}\n"))
+            .await
+            .parse()
+            .unwrap();
         assert!(shown >= hour && clock.now() >= Time(hour));
-        let again: u64 = ask(&mut stream, "jump -1800000000\n").await.parse().unwrap();
+        let again: u64 = send_command(&mut stream, "jump -1800000000\n")
+            .await
+            .parse()
+            .unwrap();
         assert!(again >= shown, "it never runs backward");
         assert_eq!(
-            ask(&mut stream, "show\n").await,
+            send_command(&mut stream, "show\n").await,
             again.to_string(),
             "it stands still"
         );
         for wrong in ["jump\n", "jump x\n", "rate 0\n", "show me\n", "\n"] {
-            assert!(ask(&mut stream, wrong).await.starts_with("error: "), "{wrong:?}");
+            assert!(
+                send_command(&mut stream, wrong).await.starts_with("error: "),
+                "{wrong:?}"
+            );
         }
-        let told = [("on", "lying 0"), ("show", "lying 0"), ("off", "honest 0")];
-        for (order, answer) in told {
-            assert_eq!(ask(&mut stream, &format!("lie {order}\n")).await, answer);
+        let output = [("on", "lying 0"), ("show", "lying 0"), ("off", "honest 0")];
+        for (command, response) in output {
+            assert_eq!(
+                send_command(&mut stream, &format!("lie {command}\n")).await,
+                response
+            );
         }
-        assert!(ask(&mut stream, "lie better\n").await.starts_with("error: "));
-        orders.abort();
+        assert!(
+            send_command(&mut stream, "lie better\n")
+                .await
+                .starts_with("error: ")
+        );
+        commands.abort();
     }
 }

@@ -8,7 +8,7 @@ use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use splitbrain_consensus::Incarnation;
 
-use crate::wal::{WalError, sync_folder};
+use crate::wal::{WalError, sync_dir};
 
 const LOCK: &str = "lock";
 const INCARNATION: &str = "incarnation";
@@ -83,8 +83,8 @@ impl DataDir {
     }
 }
 
-fn count_start(folder: &Path) -> Result<Incarnation, DataDirError> {
-    let path = folder.join(INCARNATION);
+fn count_start(dir: &Path) -> Result<Incarnation, DataDirError> {
+    let path = dir.join(INCARNATION);
     let earlier: u64 = match fs::read_to_string(&path) {
         Ok(found) => match found.trim_end().parse() {
             Ok(count) => count,
@@ -94,7 +94,7 @@ fn count_start(folder: &Path) -> Result<Incarnation, DataDirError> {
         Err(error) => return Err(WalError::io("read", &path)(error).into()),
     };
     let incarnation = earlier + 1;
-    let temporary = folder.join(format!("{INCARNATION}.tmp"));
+    let temporary = dir.join(format!("{INCARNATION}.tmp"));
     let write = || -> std::io::Result<()> {
         let mut file = File::create(&temporary)?;
         writeln!(file, "{incarnation}")?;
@@ -102,7 +102,7 @@ fn count_start(folder: &Path) -> Result<Incarnation, DataDirError> {
         fs::rename(&temporary, &path)
     };
     write().map_err(WalError::io("write", &temporary))?;
-    sync_folder(folder)?;
+    sync_dir(dir)?;
     Ok(Incarnation(incarnation))
 }
 
@@ -111,27 +111,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_start_is_a_life_of_its_own() {
+    fn each_start_increments_the_incarnation() {
         let parent = tempfile::tempdir().unwrap();
         let path = parent.path().join("n1");
-        for life in 1..4 {
-            assert_eq!(DataDir::open(&path).unwrap().incarnation(), Incarnation(life));
+        for incarnation in 1..4 {
+            assert_eq!(
+                DataDir::open(&path).unwrap().incarnation(),
+                Incarnation(incarnation)
+            );
         }
     }
 
     #[test]
-    fn a_folder_in_use_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let _held = DataDir::open(folder.path()).unwrap();
-        let error = DataDir::open(folder.path()).unwrap_err();
+    fn a_directory_in_use_is_rejected() {
+        let dir = tempfile::tempdir().unwrap();
+        let _held = DataDir::open(dir.path()).unwrap();
+        let error = DataDir::open(dir.path()).unwrap_err();
         assert!(matches!(error, DataDirError::InUse { .. }), "{error}");
     }
 
     #[test]
-    fn an_unreadable_boot_counter_is_an_error_and_no_new_start() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join(INCARNATION), "seven").unwrap();
-        let error = DataDir::open(folder.path()).unwrap_err();
+    fn an_unreadable_boot_counter_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(INCARNATION), "seven").unwrap();
+        let error = DataDir::open(dir.path()).unwrap_err();
         assert!(error.to_string().ends_with("but contains \"seven\""), "{error}");
     }
 }

@@ -18,7 +18,7 @@
 //! authentication and no encryption.
 
 mod args;
-mod candor;
+mod byzantine;
 mod clients;
 mod clock;
 mod clock_control;

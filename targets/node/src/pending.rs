@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use crate::clients::Outbox;
-use crate::services::Asker;
+use crate::services::Requester;
 
 /// How many requests may be open. Those beyond are refused.
 const MAX_PENDING: usize = 65_536;
@@ -15,7 +15,7 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(10);
 /// Open requests by their number, which grows, so that the first is the oldest.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
-    open: BTreeMap<u64, (Instant, Asker)>,
+    open: BTreeMap<u64, (Instant, Requester)>,
     last: u64,
 }
 
@@ -26,19 +26,19 @@ impl Pending {
     }
 
     /// Notes a request and numbers it.
-    pub(crate) fn open(&mut self, asker: Asker, now: Instant) -> u64 {
+    pub(crate) fn open(&mut self, requester: Requester, now: Instant) -> u64 {
         self.last += 1;
-        self.open.insert(self.last, (now, asker));
+        self.open.insert(self.last, (now, requester));
         self.last
     }
 
     /// Ends a request: where its answer goes, unless it was given up or its client left.
-    pub(crate) fn close(&mut self, seq: u64) -> Option<Asker> {
-        self.open.remove(&seq).map(|(_, asker)| asker)
+    pub(crate) fn close(&mut self, seq: u64) -> Option<Requester> {
+        self.open.remove(&seq).map(|(_, requester)| requester)
     }
 
     /// Ends a request that is too old, if there is one.
-    pub(crate) fn expire(&mut self, now: Instant) -> Option<Asker> {
+    pub(crate) fn expire(&mut self, now: Instant) -> Option<Requester> {
         let oldest = self.open.first_entry()?;
         (now >= oldest.get().0 + GIVE_UP_AFTER).then(|| oldest.remove().1)
     }
@@ -52,7 +52,7 @@ impl Pending {
 
     /// Forgets the requests of a client that left.
     pub(crate) fn forget(&mut self, gone: &Outbox) {
-        self.open.retain(|_, (_, asker)| !asker.is_at(gone));
+        self.open.retain(|_, (_, requester)| !requester.is_at(gone));
     }
 }
 
@@ -64,18 +64,18 @@ mod tests {
     #[test]
     fn a_request_is_closed_once() {
         let mut pending = Pending::default();
-        let seq = pending.open(Asker::Nobody, Instant::now());
+        let seq = pending.open(Requester::Internal, Instant::now());
         assert!(pending.close(seq).is_some());
         assert!(pending.close(seq).is_none());
     }
 
     #[test]
-    fn only_requests_that_are_too_old_expire_the_oldest_first() {
+    fn only_old_requests_expire_oldest_first() {
         let (mut pending, start) = (Pending::default(), Instant::now());
         let later = start + Duration::from_secs(1);
-        let (first, second) = (ReplyTo::nobody(), ReplyTo::nobody());
-        pending.open(Asker::Line(first.clone()), start);
-        pending.open(Asker::Line(second), later);
+        let (first, second) = (ReplyTo::detached(), ReplyTo::detached());
+        pending.open(Requester::Line(first.clone()), start);
+        pending.open(Requester::Line(second), later);
         assert_eq!(pending.next_expiry(), Some(start + GIVE_UP_AFTER));
         assert!(
             pending
@@ -89,21 +89,21 @@ mod tests {
     }
 
     #[test]
-    fn the_requests_of_a_client_that_left_are_forgotten_and_no_others() {
+    fn only_the_requests_of_a_disconnected_client_are_dropped() {
         let (mut pending, now) = (Pending::default(), Instant::now());
-        let (gone, stays) = (ReplyTo::nobody(), ReplyTo::nobody());
-        let forgotten = [(); 2].map(|()| pending.open(Asker::Line(gone.clone()), now));
-        let kept = pending.open(Asker::Line(stays), now);
+        let (gone, remaining) = (ReplyTo::detached(), ReplyTo::detached());
+        let forgotten = [(); 2].map(|()| pending.open(Requester::Line(gone.clone()), now));
+        let kept = pending.open(Requester::Line(remaining), now);
         pending.forget(&gone.outbox);
         assert!(forgotten.iter().all(|&seq| pending.close(seq).is_none()));
         assert!(pending.close(kept).is_some());
     }
 
     #[test]
-    fn there_is_a_bound() {
+    fn pending_requests_are_bounded() {
         let (mut pending, now) = (Pending::default(), Instant::now());
         while !pending.is_full() {
-            pending.open(Asker::Nobody, now);
+            pending.open(Requester::Internal, now);
         }
         assert_eq!(pending.open.len(), MAX_PENDING);
     }

@@ -15,14 +15,14 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::args::NodeArgs;
-use crate::candor::Candor;
+use crate::byzantine::ByzantineMode;
 use crate::clock::{ClockRate, ShellClock};
-use crate::clock_control::{self, accept_orders};
+use crate::clock_control::{self, accept_commands};
 use crate::data_dir::{DataDir, DataDirError};
 use crate::host::Host;
 use crate::peers::{Outbound, accept_peers};
 use crate::protocols::{Hosted, run_named};
-use crate::services::{Door, Lines, Service};
+use crate::services::{Lines, NodeHandle, Service};
 use crate::wal::{Segment, WalError, Writer};
 
 /// How many inputs may wait for the core before those who bring them have to wait, which the senders feel through
@@ -50,7 +50,7 @@ pub enum NodeError {
     Log(Arc<WalError>),
     /// The thread of the log panicked.
     #[error("stopped because the write-ahead log thread died")]
-    LogThreadDied,
+    LogThreadExited,
     /// A snapshot of the log or of a peer is none of this service.
     #[error("stopped because a snapshot cannot be restored: {0}")]
     Snapshot(String),
@@ -156,7 +156,7 @@ async fn serve_with<P: Hosted + 'static, S: Service<P>>(
         members,
         observers,
         incarnation,
-        seed: seed_of_life(seed, id, incarnation.0),
+        seed: incarnation_seed(seed, id, incarnation.0),
         options,
     };
     let core = match benchmark {
@@ -168,23 +168,23 @@ async fn serve_with<P: Hosted + 'static, S: Service<P>>(
         })?,
     };
     let outbound = Outbound::start(id, incarnation, &peers, P::CONNECTIONS);
-    let candor = Candor::default();
+    let byzantine = ByzantineMode::default();
     let orders = match &clock_control {
         Some(path) => {
             let listener = clock_control::listen(path).map_err(|source| NodeError::ClockControl {
                 path: path.clone(),
                 source,
             })?;
-            Some(tokio::spawn(accept_orders(
+            Some(tokio::spawn(accept_commands(
                 listener,
                 clock.clone(),
-                candor.clone(),
+                byzantine.clone(),
             )))
         }
         None => None,
     };
     let wal = Writer::start(segment);
-    let mut host = Host::new(id, incarnation, core, (clock, candor), outbound, wal, state);
+    let mut host = Host::new(id, incarnation, core, (clock, byzantine), outbound, wal, state);
     host.is_plain = benchmark.is_some();
     host.begin()?;
     ready()?;
@@ -193,7 +193,10 @@ async fn serve_with<P: Hosted + 'static, S: Service<P>>(
     let known = peers.into_keys().collect();
     let listeners = [
         tokio::spawn(accept_peers(sockets.peers, id, known, input.clone())),
-        tokio::spawn(S::listen(sockets.clients, Door::new(id, input, host.applied()))),
+        tokio::spawn(S::listen(
+            sockets.clients,
+            NodeHandle::new(id, input, host.applied()),
+        )),
     ];
     let result = host.run(inputs, stop).await;
     for listener in listeners.into_iter().chain(orders) {
@@ -203,7 +206,7 @@ async fn serve_with<P: Hosted + 'static, S: Service<P>>(
 }
 
 /// A seed for each node and life out of the one of the cluster (the finaliser of SplitMix64).
-fn seed_of_life(seed: u64, id: NodeId, incarnation: u64) -> u64 {
+fn incarnation_seed(seed: u64, id: NodeId, incarnation: u64) -> u64 {
     let mut mixed = seed ^ (u64::from(id.0) << 48) ^ incarnation.wrapping_mul(0x9E37_79B9_7F4A_7C15);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);

@@ -6,7 +6,7 @@ use splitbrain_service::wire::{ErrorCode, ReplyBody, Served};
 use super::Host;
 use crate::protocols::Hosted;
 use crate::serve::NodeError;
-use crate::services::{Asker, Service};
+use crate::services::{Requester, Service};
 
 impl<P: Hosted, S: Service<P>> Host<P, S> {
     /// Carries effects out in their order. Returns whether that gave the core something new.
@@ -31,8 +31,8 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
                     if let Some(id) = origin.filter(|_| P::TAKES_RESULTS) {
                         self.core.read_result(id, result);
                         fed = true;
-                    } else if let Some(asker) = origin.and_then(|id| self.close(id)) {
-                        asker.result(self.me, served, &result);
+                    } else if let Some(requester) = origin.and_then(|id| self.close(id)) {
+                        requester.result(self.me, served, &result);
                     }
                 }
                 Effect::Read { id, query } => fed |= self.read(id, &query, served),
@@ -42,18 +42,18 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
                     served_by,
                     term,
                 } => {
-                    if let Some(asker) = self.close(id) {
+                    if let Some(requester) = self.close(id) {
                         let served = Served {
                             node: Some(served_by),
                             era: Some(self.era(term)),
                             ..Served::default()
                         };
-                        asker.result(self.me, served, &result);
+                        requester.result(self.me, served, &result);
                     }
                 }
                 Effect::Refuse { id, refusal } => {
-                    if let Some(asker) = self.close(id) {
-                        asker.reply(self.me, served, refused(refusal));
+                    if let Some(requester) = self.close(id) {
+                        requester.reply(self.me, served, refused(refusal));
                     }
                 }
                 Effect::TakeSnapshot { version } => {
@@ -75,14 +75,14 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             self.core.read_result(id, result);
             return true;
         }
-        if let Some(asker) = self.close(id) {
-            asker.result(self.me, served, &result);
+        if let Some(requester) = self.close(id) {
+            requester.result(self.me, served, &result);
         }
         false
     }
 
     /// Ends a request of this node's present life, and of no other.
-    fn close(&mut self, id: RequestId) -> Option<Asker> {
+    fn close(&mut self, id: RequestId) -> Option<Requester> {
         let ours = id.node == self.me && id.incarnation == self.incarnation;
         if ours { self.pending.close(id.seq) } else { None }
     }

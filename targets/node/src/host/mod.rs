@@ -26,14 +26,14 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 
-use crate::candor::Candor;
+use crate::byzantine::ByzantineMode;
 use crate::clients::{ClientRequest, Outbox};
 use crate::clock::ShellClock;
 use crate::peers::{Frame, Outbound};
 use crate::pending::Pending;
 use crate::protocols::Hosted;
 use crate::serve::NodeError;
-use crate::services::{Asker, Service, Timers};
+use crate::services::{Requester, Service, Timers};
 use crate::wal::{Batch, Progress, Writer};
 
 /// How many inputs one turn takes. Enough to share the cost of a turn, few enough to keep its reading of the clock
@@ -44,8 +44,14 @@ const MAX_UNPERSISTED: u64 = 1024;
 
 /// What reaches the core from outside.
 pub(crate) enum Input {
-    Peer { from: NodeId, frame: Frame },
-    Client { asker: Asker, request: ClientRequest },
+    Peer {
+        from: NodeId,
+        frame: Frame,
+    },
+    Client {
+        requester: Requester,
+        request: ClientRequest,
+    },
     ClientGone(Arc<Outbox>),
 }
 
@@ -57,10 +63,10 @@ pub(crate) struct Host<P: Protocol, S> {
     state: S,
     timers: Timers,
     /// What the core had applied when the state machine had last carried out all that it wanted.
-    carried_out: Version,
+    executed: Version,
     pending: Pending,
     clock: ShellClock,
-    candor: Candor,
+    byzantine: ByzantineMode,
     /// What it has said, if it lies.
     traitor: Traitor<P::Message>,
     peers: Outbound,
@@ -73,7 +79,7 @@ pub(crate) struct Host<P: Protocol, S> {
     /// The position up to which the log has reported.
     persisted: u64,
     /// What was last logged of the core's status.
-    stance: Option<(Role, u64, Option<NodeId>)>,
+    logged_status: Option<(Role, u64, Option<NodeId>)>,
     /// Tells those who watch the state machine what it has applied.
     applied: watch::Sender<Version>,
     /// Whether responses omit digests, and report every term as 0.
@@ -85,7 +91,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         me: NodeId,
         incarnation: Incarnation,
         core: P,
-        (clock, candor): (ShellClock, Candor),
+        (clock, byzantine): (ShellClock, ByzantineMode),
         peers: Outbound,
         (wal, progress): (Writer<P::Record>, watch::Receiver<Progress>),
         state: S,
@@ -96,10 +102,10 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             core,
             state,
             timers: Timers::default(),
-            carried_out: Version(0),
+            executed: Version(0),
             pending: Pending::default(),
             clock,
-            candor,
+            byzantine,
             traitor: Traitor::new(incarnation.0 << 16 | u64::from(me.0)),
             peers,
             wal,
@@ -107,7 +113,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             held: VecDeque::new(),
             submitted: 0,
             persisted: 0,
-            stance: None,
+            logged_status: None,
             applied: watch::Sender::new(Version(0)),
             is_plain: false,
         }
@@ -123,7 +129,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
     /// # Errors
     /// If the persisted snapshot cannot be restored.
     pub(crate) fn begin(&mut self) -> Result<(), NodeError> {
-        self.carry_out(Instant::now())
+        self.execute(Instant::now())
     }
 
     /// Runs until `stop`, or until a fatal error.
@@ -143,12 +149,12 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return Ok(()),
-                changed = self.progress.changed() => changed.map_err(|_| NodeError::LogThreadDied)?,
+                changed = self.progress.changed() => changed.map_err(|_| NodeError::LogThreadExited)?,
                 count = inputs.recv_many(&mut batch, MAX_BATCH), if disk_keeps_up => {
                     assert!(count > 0, "the listeners live as long as the host");
                 }
                 // The clock changed, so the deadline must be computed again.
-                () = self.clock.bent() => {}
+                () = self.clock.adjusted() => {}
                 () = &mut timer => {}
             }
             while disk_keeps_up && batch.len() < MAX_BATCH {
@@ -166,7 +172,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
     fn deadline(&self) -> Instant {
         let mut deadline = self.core.deadline();
         if S::HAS_TIMERS && self.core.status().role == Role::Leader {
-            deadline = deadline.min(self.timers.next_look());
+            deadline = deadline.min(self.timers.next_check());
         }
         let deadline = self.clock.instant_of(deadline);
         self.pending
@@ -179,9 +185,9 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         let clock = self.clock.now();
         if self.core.status().role != Role::Leader {
             self.timers.stop();
-        } else if clock >= self.timers.next_look() {
+        } else if clock >= self.timers.next_check() {
             for command in self.timers.due(self.state.timers(), clock) {
-                if let Some(id) = self.open(Asker::Nobody, now) {
+                if let Some(id) = self.open(Requester::Internal, now) {
                     self.core.propose(id, command);
                 }
             }
@@ -202,23 +208,23 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
                         tracing::warn!(%from, "dropped a malformed message: {error}; run the same system and version on all nodes");
                     }
                 },
-                Input::Client { asker, request } => requests.push((asker, request)),
+                Input::Client { requester, request } => requests.push((requester, request)),
                 Input::ClientGone(outbox) => {
-                    requests.retain(|(asker, _): &(Asker, _)| !asker.is_at(&outbox));
+                    requests.retain(|(requester, _): &(Requester, _)| !requester.is_at(&outbox));
                     self.pending.forget(&outbox);
                 }
             }
         }
-        for (asker, request) in requests {
-            self.request(asker, request, now);
+        for (requester, request) in requests {
+            self.request(requester, request, now);
         }
         if S::HAS_TIMERS {
             self.propose_due(now);
         }
-        self.carry_out(now)?;
-        while let Some(asker) = self.pending.expire(now) {
+        self.execute(now)?;
+        while let Some(requester) = self.pending.expire(now) {
             let body = ReplyBody::error(ErrorCode::TIMEOUT, "the request timed out");
-            asker.reply(self.me, self.served(), body);
+            requester.reply(self.me, self.served(), body);
         }
         Ok(())
     }
@@ -240,7 +246,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         Ok(())
     }
 
-    fn request(&mut self, asker: Asker, request: ClientRequest, now: Instant) {
+    fn request(&mut self, requester: Requester, request: ClientRequest, now: Instant) {
         let command = match request {
             ClientRequest::Connect { last_seen } => {
                 let body = if self.core.admits(last_seen) {
@@ -249,61 +255,61 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
                     let text = "this node is behind the client's session, or is not currently serving";
                     ReplyBody::error(ErrorCode::TEMPORARILY_UNAVAILABLE, text)
                 };
-                return asker.reply(self.me, self.served(), body);
+                return requester.reply(self.me, self.served(), body);
             }
             ClientRequest::Read { query, mode } => {
                 let mode = mode.map_or(Some(P::DEFAULT_READ_MODE), |name| P::read_mode(&name));
                 let mode = mode.expect("services request only read modes of their protocol");
-                if let Some(id) = self.open(asker, now) {
+                if let Some(id) = self.open(requester, now) {
                     self.core.read(id, mode, query);
                 }
                 return;
             }
-            ClientRequest::Look(query) => {
+            ClientRequest::LocalQuery(query) => {
                 let found = self.state.query(&query);
-                return asker.result(self.me, self.served(), &found);
+                return requester.result(self.me, self.served(), &found);
             }
             ClientRequest::Write(command) => self.state.complete(command, self.clock.now()),
-            ClientRequest::Status => return asker.reply(self.me, self.served(), self.status()),
+            ClientRequest::Status => return requester.reply(self.me, self.served(), self.status()),
             ClientRequest::Members => {
                 let body = ReplyBody::MembersOk(self.core.members());
-                return asker.reply(self.me, self.served(), body);
+                return requester.reply(self.me, self.served(), body);
             }
             ClientRequest::ChangeMembers(members) => {
-                if let Some(stranger) = members
+                if let Some(unknown_node) = members
                     .iter()
                     .find(|id| **id != self.me && !self.peers.knows(**id))
                 {
-                    let text = format!("this node does not know the address of {stranger}");
+                    let text = format!("this node does not know the address of {unknown_node}");
                     let body = ReplyBody::error(ErrorCode::MALFORMED_REQUEST, text);
-                    return asker.reply(self.me, self.served(), body);
+                    return requester.reply(self.me, self.served(), body);
                 }
                 let taken_up = self.core.change_members(members);
                 let body = administered(taken_up, ReplyBody::ChangeMembersOk);
-                return asker.reply(self.me, self.served(), body);
+                return requester.reply(self.me, self.served(), body);
             }
             ClientRequest::TransferLeadership(target) => {
                 let taken_up = self.core.transfer_leadership(target);
                 let body = administered(taken_up, ReplyBody::TransferLeadershipOk);
-                return asker.reply(self.me, self.served(), body);
+                return requester.reply(self.me, self.served(), body);
             }
         };
-        if let Some(id) = self.open(asker, now) {
+        if let Some(id) = self.open(requester, now) {
             self.core.propose(id, command);
         }
     }
 
     /// Names a request that the core shall answer, or refuses it where too many are open.
-    fn open(&mut self, asker: Asker, now: Instant) -> Option<RequestId> {
+    fn open(&mut self, requester: Requester, now: Instant) -> Option<RequestId> {
         if self.pending.is_full() {
             let body = ReplyBody::error(
                 ErrorCode::TEMPORARILY_UNAVAILABLE,
                 "too many requests are in flight",
             );
-            asker.reply(self.me, self.served(), body);
+            requester.reply(self.me, self.served(), body);
             return None;
         }
-        let seq = self.pending.open(asker, now);
+        let seq = self.pending.open(requester, now);
         Some(RequestId {
             node: self.me,
             incarnation: self.incarnation,
@@ -312,7 +318,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
     }
 
     /// Takes the core's output and carries it out, and again where that gave the core an answer it waited for.
-    fn carry_out(&mut self, now: Instant) -> Result<(), NodeError> {
+    fn execute(&mut self, now: Instant) -> Result<(), NodeError> {
         loop {
             let Ready {
                 messages,
@@ -323,7 +329,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
                 position,
                 effects,
             } = self.core.ready();
-            self.log_stance();
+            self.log_role_change();
             self.send(messages, now);
             if replace_log || !records.is_empty() {
                 assert!(
@@ -344,17 +350,16 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
                 self.held.push_back((position, messages_after));
             }
             if !self.effects(effects)? {
-                self.carried_out = self.core.status().applied;
-                self.applied.send_if_modified(|applied| {
-                    std::mem::replace(applied, self.carried_out) != self.carried_out
-                });
+                self.executed = self.core.status().applied;
+                self.applied
+                    .send_if_modified(|applied| std::mem::replace(applied, self.executed) != self.executed);
                 return Ok(());
             }
         }
     }
 
     fn send(&mut self, messages: Vec<Outgoing<P::Message>>, now: Instant) {
-        let messages = self.candor.pass(&mut self.core, &mut self.traitor, messages);
+        let messages = self.byzantine.pass(&mut self.core, &mut self.traitor, messages);
         for (to, message) in messages {
             self.peers.send(to, &message, now);
         }
@@ -388,7 +393,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         // data itself, and the state machine is empty.
         let has_log = role != Role::Peer;
         let is_in_step =
-            has_log && applied == self.carried_out && catch_up == CatchUp::None && self.core.is_whole();
+            has_log && applied == self.executed && catch_up == CatchUp::None && self.core.is_whole();
         ReplyBody::StatusOk {
             leader,
             committed,
@@ -404,11 +409,11 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         }
     }
 
-    fn log_stance(&mut self) {
+    fn log_role_change(&mut self) {
         let Status {
             role, term, leader, ..
         } = self.core.status();
-        if self.stance.replace((role, term, leader)) != Some((role, term, leader)) {
+        if self.logged_status.replace((role, term, leader)) != Some((role, term, leader)) {
             let leader = leader.map_or_else(|| "unknown".to_owned(), |leader| leader.to_string());
             tracing::info!(role = role.name(), term, leader, "changed");
         }

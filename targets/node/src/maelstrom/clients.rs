@@ -14,12 +14,12 @@ use tokio::sync::mpsc;
 
 use super::Event;
 use super::settings::SHARED_DIR;
-use super::translate::{Asked, Words, answer, asked};
+use super::translate::{Encoding, Translated, translate_request, translate_response};
 
 /// Where the responses for a client go, and in which form.
 pub(super) struct Client {
     node: NodeId,
-    words: Words,
+    encoding: Encoding,
     lines: mpsc::UnboundedSender<Vec<u8>>,
 }
 
@@ -29,7 +29,9 @@ impl Client {
         let body: Map<String, Value> =
             serde_json::from_slice(&big_integers::wrap(body.get().as_bytes())).unwrap_or_default();
         // The client may have disconnected.
-        let _ = self.lines.send(answer(self.node, &body, self.words));
+        let _ = self
+            .lines
+            .send(translate_response(self.node, &body, self.encoding));
     }
 }
 
@@ -76,14 +78,14 @@ async fn serve(
                 }
                 while let Some(line) = received.next_line() {
                     let line = line.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-                    match asked(line, me) {
-                        Asked::Program(body, words) => {
+                    match translate_request(line, me) {
+                        Translated::Program(body, encoding) => {
                             let number = *number.insert(number.map_or_else(|| new_number(me, nodes), Ok)?);
-                            let client = Client { node: me, words, lines: lines.clone() };
+                            let client = Client { node: me, encoding, lines: lines.clone() };
                             let sent = events.send(Event::FromClient(number, body.into(), client)).await;
                             sent.map_err(|_| io::ErrorKind::BrokenPipe)?;
                         }
-                        Asked::Host(response) => writer.write_all(&response).await?,
+                        Translated::Host(response) => writer.write_all(&response).await?,
                     }
                 }
             }

@@ -86,7 +86,7 @@ pub(super) struct Journal {
     file: File,
     pending: Vec<u8>,
     /// How many more bytes may be written with whole bodies.
-    room: u64,
+    remaining_bytes: u64,
 }
 
 impl Journal {
@@ -98,7 +98,7 @@ impl Journal {
             file,
             // A kill may have cut the last line short.
             pending: if written > 0 { vec![b'\n'] } else { Vec::new() },
-            room: (RUN_BYTES / nodes as u64).saturating_sub(written),
+            remaining_bytes: (RUN_BYTES / nodes as u64).saturating_sub(written),
         })
     }
 
@@ -112,7 +112,7 @@ impl Journal {
             .map(|name| prefix(name, NAME_BYTES_MAX).replace(char::is_control, " "));
         let shown = prefix(
             text,
-            if self.room > 0 {
+            if self.remaining_bytes > 0 {
                 BODY_BYTES_MAX
             } else {
                 SHORT_BODY_BYTES
@@ -128,7 +128,7 @@ impl Journal {
     }
 
     pub(super) fn flush(&mut self) -> io::Result<()> {
-        self.room = self.room.saturating_sub(self.pending.len() as u64);
+        self.remaining_bytes = self.remaining_bytes.saturating_sub(self.pending.len() as u64);
         let written = self.file.write_all(&self.pending);
         self.pending.clear();
         written

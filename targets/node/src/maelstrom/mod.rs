@@ -208,7 +208,7 @@ impl Host {
             sender
         };
         let (services, queue) = mpsc::unbounded_channel();
-        tokio::spawn(services::carry(args.services, queue, events.clone()));
+        tokio::spawn(services::forward(args.services, queue, events.clone()));
         let origin_ns = settings.origin_ns;
         Ok(Self {
             me,

@@ -28,11 +28,11 @@ pub(super) struct Program {
 impl Program {
     /// Starts the program, in `dir` if there is one. Its lines become `events`.
     pub(super) fn start(
-        words: &[String],
+        argv: &[String],
         dir: Option<&Path>,
         events: mpsc::Sender<Event>,
     ) -> Result<Self, String> {
-        let (name, arguments) = words.split_first().ok_or("no program was specified")?;
+        let (name, arguments) = argv.split_first().ok_or("no program was specified")?;
         let mut command = Command::new(name);
         command
             .args(arguments)

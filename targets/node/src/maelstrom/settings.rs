@@ -52,7 +52,7 @@ impl Default for Latency {
 
 impl Latency {
     /// The latency in nanoseconds that belongs to 64 random bits.
-    pub(super) fn draw_ns(self, random: u64) -> u64 {
+    pub(super) fn sample_ns(self, random: u64) -> u64 {
         let unit = (random >> 11) as f64 / (1_u64 << 53) as f64;
         let (mean_ms, factor) = match self {
             Self::Constant(mean_ms) => (mean_ms, 1.0),
@@ -80,8 +80,8 @@ mod tests {
     #[test]
     fn each_distribution_has_its_mean() {
         for latency in [Latency::Constant, Latency::Uniform, Latency::Exponential] {
-            let draws = (0..4096).map(|step| latency(100).draw_ns((step << 52) + (1 << 51)));
-            assert_eq!((draws.sum::<u64>() as f64 / 4096e6).round() as u64, 100);
+            let samples = (0..4096).map(|step| latency(100).sample_ns((step << 52) + (1 << 51)));
+            assert_eq!((samples.sum::<u64>() as f64 / 4096e6).round() as u64, 100);
         }
     }
 }

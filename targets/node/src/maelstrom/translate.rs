@@ -8,16 +8,16 @@ use splitbrain_service::wire::{
 };
 
 /// What to do with a client's request.
-pub(super) enum Asked {
+pub(super) enum Translated {
     /// Hand it to the program, in these words.
-    Program(Map<String, Value>, Words),
+    Program(Map<String, Value>, Encoding),
     /// Answer by this line.
     Host(Vec<u8>),
 }
 
 /// In which words the program's answer is told to the client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Words {
+pub(super) enum Encoding {
     /// Those of registers, completed by what the client protocol has besides.
     #[default]
     Registers,
@@ -26,27 +26,27 @@ pub(super) enum Words {
 }
 
 /// What requests of other workloads have for systems that are none of Maelstrom's.
-const BESIDES: [&str; 2] = ["workload", "read_mode"];
+const EXTRA_FIELDS: [&str; 2] = ["workload", "read_mode"];
 
 /// What answers say here of who gave them. A program may mean something else by these.
 const SERVED: [&str; 5] = ["node", "role", "term", "epoch", "incarnation"];
 
 /// A client's line at node `me`.
-pub(super) fn asked(line: &[u8], me: NodeId) -> Asked {
-    let answered = |in_reply_to, body| {
+pub(super) fn translate_request(line: &[u8], me: NodeId) -> Translated {
+    let reply_directly = |in_reply_to, body| {
         let reply = Reply {
             in_reply_to,
             served: Served::default(),
             body,
         };
-        Asked::Host(line_of(me, &reply))
+        Translated::Host(line_of(me, &reply))
     };
     let Request { msg_id, body, .. } = match decode_request(line) {
         Ok(request) => request,
         Err(Rejected {
             msg_id, code, text, ..
         }) => {
-            return answered(msg_id, ReplyBody::error(code, text));
+            return reply_directly(msg_id, ReplyBody::error(code, text));
         }
     };
     let body = match body {
@@ -58,32 +58,32 @@ pub(super) fn asked(line: &[u8], me: NodeId) -> Asked {
             json!({"type": "cas", "msg_id": msg_id, "key": key, "from": from, "to": to})
         }
         RequestBody::Other { mut body, .. } => {
-            BESIDES.iter().for_each(|field| drop(body.remove(*field)));
+            EXTRA_FIELDS.iter().for_each(|field| drop(body.remove(*field)));
             body.insert("msg_id".to_owned(), msg_id.into());
-            return Asked::Program(body, Words::Own);
+            return Translated::Program(body, Encoding::Own);
         }
         other => {
             let text = format!("this request is not supported for Maelstrom programs: {other:?}");
-            return answered(Some(msg_id), ReplyBody::error(ErrorCode::NOT_SUPPORTED, text));
+            return reply_directly(Some(msg_id), ReplyBody::error(ErrorCode::NOT_SUPPORTED, text));
         }
     };
     let body = body.as_object().expect("each is one").clone();
-    Asked::Program(body, Words::Registers)
+    Translated::Program(body, Encoding::Registers)
 }
 
 /// The line for a client out of the program's answer at node `me`. Such answers have no versions.
-pub(super) fn answer(me: NodeId, body: &Map<String, Value>, words: Words) -> Vec<u8> {
+pub(super) fn translate_response(me: NodeId, body: &Map<String, Value>, encoding: Encoding) -> Vec<u8> {
     let field = |name: &str| body.get(name).unwrap_or(&Value::Null);
     let version = Version(0);
-    let misfit = |expected: &str| {
-        let answer = Value::Object(body.clone());
+    let mismatch = |expected: &str| {
+        let response = Value::Object(body.clone());
         ReplyBody::error(
             ErrorCode::CRASH,
-            format!("the program responded with {answer}, expected {expected}"),
+            format!("the program responded with {response}, expected {expected}"),
         )
     };
     let reply = match field("type").as_str() {
-        Some(kind) if words == Words::Own && kind != "error" => {
+        Some(kind) if encoding == Encoding::Own && kind != "error" => {
             let mut body = body.clone();
             SERVED.iter().for_each(|field| drop(body.remove(*field)));
             ReplyBody::Other(body)
@@ -94,7 +94,7 @@ pub(super) fn answer(me: NodeId, body: &Map<String, Value>, words: Words) -> Vec
                 value: Some(value),
                 version,
             },
-            _ => misfit("an integer as `value`"),
+            _ => mismatch("an integer as `value`"),
         },
         Some("write_ok") => ReplyBody::WriteOk { version },
         Some("cas_ok") => ReplyBody::CasOk { version },
@@ -103,7 +103,7 @@ pub(super) fn answer(me: NodeId, body: &Map<String, Value>, words: Words) -> Vec
             let text = field("text").as_str().unwrap_or_default();
             ReplyBody::error(code.map_or(ErrorCode::BEYOND, ErrorCode), text)
         }
-        _ => misfit("read_ok, write_ok, cas_ok or error"),
+        _ => mismatch("read_ok, write_ok, cas_ok or error"),
     };
     let reply = Reply {
         in_reply_to: field("in_reply_to").as_u64(),
@@ -128,9 +128,9 @@ mod tests {
 
     const ME: NodeId = NodeId(2);
 
-    fn request(body: &str) -> Asked {
+    fn request(body: &str) -> Translated {
         let line = format!("{{\"src\":\"c1\",\"dest\":\"n2\",\"body\":{body}}}");
-        asked(line.as_bytes(), ME)
+        translate_request(line.as_bytes(), ME)
     }
 
     fn read(line: &[u8]) -> Reply {
@@ -138,8 +138,8 @@ mod tests {
     }
 
     #[test]
-    fn the_program_hears_no_more_than_maelstrom_would_say() {
-        let Asked::Program(body, Words::Registers) =
+    fn the_program_receives_only_maelstrom_fields() {
+        let Translated::Program(body, Encoding::Registers) =
             request(r#"{"type":"read","msg_id":7,"key":3,"read_mode":"any"}"#)
         else {
             panic!("it is for the program");
@@ -151,8 +151,8 @@ mod tests {
     }
 
     #[test]
-    fn the_host_is_there_and_says_no_more() {
-        let Asked::Host(line) = request(r#"{"type":"status","msg_id":7}"#) else {
+    fn the_host_rejects_status_requests() {
+        let Translated::Host(line) = request(r#"{"type":"status","msg_id":7}"#) else {
             panic!("the program knows no status");
         };
         let reply = read(&line);
@@ -164,10 +164,17 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_completed_and_those_that_do_not_fit_are_shown() {
-        let answer = |body: Value| read(&answer(ME, body.as_object().unwrap(), Words::Registers)).body;
+    fn responses_are_completed_and_malformed_ones_are_reported() {
+        let translate = |body: Value| {
+            read(&translate_response(
+                ME,
+                body.as_object().unwrap(),
+                Encoding::Registers,
+            ))
+            .body
+        };
         let version = Version(0);
-        for (said, told) in [
+        for (sent, expected) in [
             (
                 json!({"type": "read_ok", "value": 5}),
                 ReplyBody::ReadOk {
@@ -192,13 +199,13 @@ mod tests {
                 ReplyBody::error(ErrorCode::BEYOND, ""),
             ),
         ] {
-            assert_eq!(answer(said), told);
+            assert_eq!(translate(sent), expected);
         }
-        for misfit in [
+        for mismatch in [
             json!({"type": "read_ok", "value": "5"}),
             json!({"type": "txn_ok"}),
         ] {
-            let ReplyBody::Error { code, text, .. } = answer(misfit) else {
+            let ReplyBody::Error { code, text, .. } = translate(mismatch) else {
                 panic!("it does not fit");
             };
             assert_eq!(code, ErrorCode::CRASH);
@@ -206,14 +213,14 @@ mod tests {
         }
     }
     #[test]
-    fn other_workloads_are_served_in_maelstroms_own_words() {
-        let asked = request(r#"{"type":"read","msg_id":7,"workload":"set","read_mode":"read"}"#);
-        let Asked::Program(body, words) = asked else {
+    fn other_workloads_use_the_maelstrom_format() {
+        let translated = request(r#"{"type":"read","msg_id":7,"workload":"set","read_mode":"read"}"#);
+        let Translated::Program(body, encoding) = translated else {
             panic!("it is for the program");
         };
         assert_eq!(Value::Object(body), json!({"type": "read", "msg_id": 7}));
-        let said = json!({"type": "read_ok", "value": [3, 1], "in_reply_to": 7});
-        let line = answer(ME, said.as_object().unwrap(), words);
+        let sent = json!({"type": "read_ok", "value": [3, 1], "in_reply_to": 7});
+        let line = translate_response(ME, sent.as_object().unwrap(), encoding);
         let reply = decode_other_reply(line.trim_ascii_end()).unwrap();
         let expected = json!({"type": "read_ok", "value": [3, 1]});
         assert_eq!(reply.in_reply_to, Some(7));

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn frames_are_read_as_they_were_written() {
+    async fn frames_round_trip() {
         let mut bytes = Vec::new();
         for text in ["one", "", "three"] {
             bytes.extend(encode_frame(&text).unwrap());
@@ -125,13 +125,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_length_beyond_the_bound_is_an_error_before_its_bytes_are_awaited() {
+    async fn an_oversized_length_is_rejected_before_the_payload_arrives() {
         let mut reader = FrameReader::new(&[0xff; 8][..]);
         assert!(reader.next().await.is_err());
     }
 
     #[tokio::test]
-    async fn a_frame_that_is_no_message_is_an_error() {
+    async fn an_undecodable_frame_is_an_error() {
         let bytes = encode_frame(&[200u8; 3]).unwrap();
         let frame = FrameReader::new(&bytes[..]).next().await.unwrap().unwrap();
         assert_eq!(

@@ -159,7 +159,7 @@ impl Link {
         stream.set_nodelay(true)?;
         let millis = u32::try_from(UNACKNOWLEDGED_MAX.as_millis()).expect("about a second");
         setsockopt(&stream, sockopt::TcpUserTimeout, &millis)?;
-        let (mut answers, mut out) = stream.split();
+        let (mut responses, mut out) = stream.split();
         let mut batch = Vec::with_capacity(QUEUE_MESSAGES);
         let mut bytes = encode_frame(&self.hello).expect("a short frame");
         let mut nothing = [0; 1];
@@ -175,7 +175,7 @@ impl Link {
                     }
                 }
                 // The other end never sends here: this tells at once that it closed, or that TCP gave up.
-                read = answers.read(&mut nothing) => {
+                read = responses.read(&mut nothing) => {
                     read?;
                     return Err(io::Error::new(io::ErrorKind::ConnectionReset, "closed by the peer"));
                 }

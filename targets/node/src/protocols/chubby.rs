@@ -14,11 +14,11 @@ impl Hosted for Chubby {
     /// Short leases beside long ones, so that sessions expire now and then, and outlast many a fail-over; and cells whose members soon need
     /// a snapshot. The lock-delay stays: what a lock alone protects depends on it.
     fn simulated_options(pick: Pick<'_>, _rate: u32, drift_ppm: u64) -> Vec<(&'static str, u64)> {
-        let patience_ms = pick(&[60, 100, 200]);
+        let timeout_ms = pick(&[60, 100, 200]);
         vec![
-            ("patience-ms", patience_ms),
-            ("heartbeat-interval-ms", patience_ms / 5),
-            ("master-lease-ms", patience_ms),
+            ("patience-ms", timeout_ms),
+            ("heartbeat-interval-ms", timeout_ms / 5),
+            ("master-lease-ms", timeout_ms),
             ("session-lease-ms", pick(&[150, 400, 1_000])),
             ("grace-period-ms", pick(&[100, 1_500])),
             ("window-slots", pick(&[2, 20, 1024])),

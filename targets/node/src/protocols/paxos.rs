@@ -14,10 +14,10 @@ impl Hosted for Paxos {
     /// Little patience beside much: on a slow network candidates then outbid each other. Small limits, so that full windows,
     /// full messages and pieces of snapshots are met.
     fn simulated_options(pick: Pick<'_>, _rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {
-        let patience_ms = pick(&[60, 100, 200]);
+        let timeout_ms = pick(&[60, 100, 200]);
         vec![
-            ("patience-ms", patience_ms),
-            ("heartbeat-interval-ms", patience_ms / 5),
+            ("patience-ms", timeout_ms),
+            ("heartbeat-interval-ms", timeout_ms / 5),
             ("window-slots", pick(&[2, 20, 1024])),
             ("message-slots-max", pick(&[1, 3, 512])),
             ("snapshot-threshold-slots", pick(&[30, 100, 1000])),

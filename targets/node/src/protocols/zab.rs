@@ -26,9 +26,9 @@ impl Hosted for Zab {
 
     /// Short ticks beside long ones, limits between which nothing fits, small snapshots, and zxids that are used up.
     fn simulated_options(pick: Pick<'_>, rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {
-        let counter_max = |drawn| match rate > ROLLOVER_RATE_MAX {
+        let counter_max = |picked| match rate > ROLLOVER_RATE_MAX {
             true => u64::from(u32::MAX),
-            false => drawn,
+            false => picked,
         };
         vec![
             ("tick-ms", pick(&[40, 100, 200])),

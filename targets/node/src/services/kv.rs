@@ -15,14 +15,14 @@ use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use splitbrain_kv::gateway::{self, Header, Problem, Standing};
-use splitbrain_kv::{Answer, Command, Kv, Query, Told as Brought};
+use splitbrain_kv::{Answer, Command, Kv, Query, Told as StateOutput};
 use splitbrain_raft::Raft;
 use splitbrain_service::wire::{Era, ErrorCode, ReplyBody, Served};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::{Answered, Door, Service, Timer, Told, accept};
+use super::{CoreReply, NodeHandle, Payload, Service, Timer, accept};
 use crate::clients::ClientRequest;
 
 /// The longest request that is read.
@@ -36,8 +36,8 @@ const LINES_MAX: usize = 16;
 impl Service<Raft> for Kv {
     const HAS_TIMERS: bool = true;
 
-    fn listen(clients: TcpListener, door: Door) -> impl Future<Output = ()> + Send + 'static {
-        accept(clients, move |stream| serve(stream, door.clone()))
+    fn listen(clients: TcpListener, handle: NodeHandle) -> impl Future<Output = ()> + Send + 'static {
+        accept(clients, move |stream| serve(stream, handle.clone()))
     }
 
     /// Every lease ends when it was not renewed for its time.
@@ -50,19 +50,19 @@ impl Service<Raft> for Kv {
     }
 }
 
-async fn serve(stream: TcpStream, door: Door) -> io::Result<()> {
+async fn serve(stream: TcpStream, handle: NodeHandle) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let answer = service_fn(move |request| {
-        let door = door.clone();
-        async move { Ok::<_, Infallible>(answer(door, request).await) }
+    let service = service_fn(move |request| {
+        let handle = handle.clone();
+        async move { Ok::<_, Infallible>(respond(handle, request).await) }
     });
-    let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), answer);
+    let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
     connection.await.map_err(io::Error::other)
 }
 
 /// The body of an answer: whole, or the lines of a watch as they come.
 enum Reply {
-    Whole(Full<Bytes>),
+    Complete(Full<Bytes>),
     Lines(mpsc::Receiver<Bytes>),
 }
 
@@ -75,7 +75,7 @@ impl Body for Reply {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         match self.get_mut() {
-            Self::Whole(whole) => Pin::new(whole).poll_frame(context),
+            Self::Complete(body) => Pin::new(body).poll_frame(context),
             Self::Lines(lines) => lines
                 .poll_recv(context)
                 .map(|line| line.map(|line| Ok(Frame::data(line)))),
@@ -84,7 +84,7 @@ impl Body for Reply {
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            Self::Whole(whole) => whole.size_hint(),
+            Self::Complete(body) => body.size_hint(),
             Self::Lines(_) => SizeHint::default(),
         }
     }
@@ -96,13 +96,13 @@ fn reply(status: u16, body: Reply) -> Response<Reply> {
     response.expect("a known status and header make an answer")
 }
 
-fn whole(status: u16, body: &Value) -> Response<Reply> {
-    reply(status, Reply::Whole(Full::new(Bytes::from(body.to_string()))))
+fn json_response(status: u16, body: &Value) -> Response<Reply> {
+    reply(status, Reply::Complete(Full::new(Bytes::from(body.to_string()))))
 }
 
 fn failed(problem: &Problem) -> Response<Reply> {
     let (status, body) = gateway::failure(problem);
-    whole(status, &body)
+    json_response(status, &body)
 }
 
 /// There is no result, though the request was understood.
@@ -112,25 +112,25 @@ fn unserved(body: &ReplyBody) -> Response<Reply> {
         _ => "the node's response does not match the request",
     };
     // gRPC's `Unavailable`.
-    whole(503, &json!({ "error": text, "message": text, "code": 14 }))
+    json_response(503, &json!({ "error": text, "message": text, "code": 14 }))
 }
 
 fn stopping() -> Response<Reply> {
     unserved(&ReplyBody::error(ErrorCode::CRASH, "the node is stopping"))
 }
 
-fn header(door: &Door, served: Served) -> Header {
+fn header(handle: &NodeHandle, served: Served) -> Header {
     let term = match served.era {
         Some(Era::Term(term)) => term,
         _ => 0,
     };
     Header {
-        member: door.me.0.into(),
+        member: handle.me.0.into(),
         term,
     }
 }
 
-async fn answer(door: Door, request: Request<Incoming>) -> Response<Reply> {
+async fn respond(handle: NodeHandle, request: Request<Incoming>) -> Response<Reply> {
     let path = request.uri().path().to_owned();
     if request.method() != Method::POST {
         let text = format!(
@@ -150,7 +150,7 @@ async fn answer(door: Door, request: Request<Incoming>) -> Response<Reply> {
         Err(problem) => failed(&problem),
         Ok(gateway::Request::Write(command)) => {
             let command = command.encode();
-            carry_out(&door, || ClientRequest::Write(command.clone())).await
+            execute(&handle, || ClientRequest::Write(command.clone())).await
         }
         Ok(gateway::Request::Read { query, serializable }) => {
             let mode = match serializable {
@@ -162,64 +162,70 @@ async fn answer(door: Door, request: Request<Incoming>) -> Response<Reply> {
                 query: query.clone(),
                 mode: Some(mode.to_owned()),
             };
-            carry_out(&door, read).await
+            execute(&handle, read).await
         }
         Ok(gateway::Request::Watch { key, end, from }) => {
-            let (lines, told) = mpsc::channel(LINES_MAX);
-            tokio::spawn(watch(door, (key, end), from, wants_progress, lines));
-            reply(200, Reply::Lines(told))
+            let (lines, receiver) = mpsc::channel(LINES_MAX);
+            tokio::spawn(watch(handle, (key, end), from, wants_progress, lines));
+            reply(200, Reply::Lines(receiver))
         }
-        Ok(gateway::Request::Status) => status(&door).await,
+        Ok(gateway::Request::Status) => status(&handle).await,
     }
 }
 
 /// Asks until there is a leader to serve it. Only what certainly had no effect is asked again.
-async fn carry_out(door: &Door, request: impl Fn() -> ClientRequest) -> Response<Reply> {
+async fn execute(handle: &NodeHandle, request: impl Fn() -> ClientRequest) -> Response<Reply> {
     let deadline = Instant::now() + LEADER_WITHIN;
     loop {
-        let Some(Answered { served, told }) = door.ask(request()).await else {
+        let Some(CoreReply { served, payload }) = handle.submit(request()).await else {
             return stopping();
         };
-        match told {
-            Told::Result(result) => {
-                let Some(Answer { revision, told }) = Answer::decode(&result) else {
+        match payload {
+            Payload::Result(result) => {
+                let Some(Answer {
+                    revision,
+                    told: output,
+                }) = Answer::decode(&result)
+                else {
                     let text = "the node's response cannot be decoded";
                     return unserved(&ReplyBody::error(ErrorCode::CRASH, text));
                 };
-                return match told {
-                    Ok(told) => whole(200, &gateway::response(header(door, served), revision, &told)),
+                return match output {
+                    Ok(output) => {
+                        json_response(200, &gateway::response(header(handle, served), revision, &output))
+                    }
                     Err(refused) => failed(&refused.into()),
                 };
             }
-            Told::Host(ReplyBody::Error { code, .. })
+            Payload::Host(ReplyBody::Error { code, .. })
                 if code == ErrorCode::TEMPORARILY_UNAVAILABLE && Instant::now() < deadline =>
             {
                 sleep(LEADER_POLL).await;
             }
-            Told::Host(body) => return unserved(&body),
+            Payload::Host(body) => return unserved(&body),
         }
     }
 }
 
 /// What this node has applied, as it is.
-async fn look(door: &Door, query: &Query) -> Option<(Header, Answer)> {
-    let answered = door.ask(ClientRequest::Look(query.encode())).await?;
-    match answered.told {
-        Told::Result(result) => Some((header(door, answered.served), Answer::decode(&result)?)),
-        Told::Host(_) => None,
+async fn query_local(handle: &NodeHandle, query: &Query) -> Option<(Header, Answer)> {
+    let core_reply = handle.submit(ClientRequest::LocalQuery(query.encode())).await?;
+    match core_reply.payload {
+        Payload::Result(result) => Some((header(handle, core_reply.served), Answer::decode(&result)?)),
+        Payload::Host(_) => None,
     }
 }
 
 /// Tells changes, as they are applied here, until the client leaves.
 async fn watch(
-    door: Door,
+    handle: NodeHandle,
     (key, end): (Vec<u8>, Vec<u8>),
     from: u64,
     mut wants_progress: bool,
     lines: mpsc::Sender<Bytes>,
 ) -> Option<()> {
-    let tell = async |line: Value| lines.send(Bytes::from(format!("{line}\n"))).await.ok();
-    let mut applied = door.applied();
+    let send_line = async |line: Value| lines.send(Bytes::from(format!("{line}\n"))).await.ok();
+    let mut applied = handle.applied();
     let (mut next, mut is_new) = (from, true);
     loop {
         let query = Query::Changes {
@@ -227,23 +233,29 @@ async fn watch(
             end: end.clone(),
             from: next,
         };
-        let (header, Answer { revision, told }) = look(&door, &query).await?;
+        let (
+            header,
+            Answer {
+                revision,
+                told: output,
+            },
+        ) = query_local(&handle, &query).await?;
         if std::mem::take(&mut is_new) {
-            tell(gateway::created(header, revision)).await?;
+            send_line(gateway::created(header, revision)).await?;
         }
-        match told {
-            Ok(Brought::Changes { changes, next: after }) => {
+        match output {
+            Ok(StateOutput::Changes { changes, next: after }) => {
                 next = after;
                 if !changes.is_empty() {
-                    tell(gateway::changes(header, revision, &changes)).await?;
+                    send_line(gateway::changes(header, revision, &changes)).await?;
                 }
             }
             Ok(_) => return None,
-            Err(refused) => return tell(gateway::watch_ended(header, revision, &refused)).await,
+            Err(refused) => return send_line(gateway::watch_ended(header, revision, &refused)).await,
         }
         if next > revision {
             if std::mem::take(&mut wants_progress) {
-                tell(gateway::progress(header, revision)).await?;
+                send_line(gateway::progress(header, revision)).await?;
             }
             tokio::select! {
                 changed = applied.changed() => changed.ok()?,
@@ -253,20 +265,20 @@ async fn watch(
     }
 }
 
-async fn status(door: &Door) -> Response<Reply> {
+async fn status(handle: &NodeHandle) -> Response<Reply> {
     let nothing = Query::Changes {
         key: Vec::new(),
         end: Vec::new(),
         from: 0,
     };
-    let Some((_, Answer { revision, .. })) = look(door, &nothing).await else {
+    let Some((_, Answer { revision, .. })) = query_local(handle, &nothing).await else {
         return stopping();
     };
-    let Some(Answered { served, told }) = door.ask(ClientRequest::Status).await else {
+    let Some(CoreReply { served, payload }) = handle.submit(ClientRequest::Status).await else {
         return stopping();
     };
-    match told {
-        Told::Host(ReplyBody::StatusOk {
+    match payload {
+        Payload::Host(ReplyBody::StatusOk {
             leader,
             committed,
             applied,
@@ -277,9 +289,9 @@ async fn status(door: &Door) -> Response<Reply> {
                 committed: committed.0,
                 applied: applied.0,
             };
-            whole(200, &gateway::status(header(door, served), revision, standing))
+            json_response(200, &gateway::status(header(handle, served), revision, standing))
         }
-        Told::Host(body) => unserved(&body),
-        Told::Result(_) => stopping(),
+        Payload::Host(body) => unserved(&body),
+        Payload::Result(_) => stopping(),
     }
 }

@@ -5,7 +5,7 @@ use splitbrain_service::objects::Step;
 use splitbrain_service::{Command, Leases, Mutant, Registers};
 use tokio::net::TcpListener;
 
-use super::{Door, Service};
+use super::{NodeHandle, Service};
 use crate::clients::{Capabilities, accept_clients};
 use crate::protocols::Hosted;
 
@@ -46,8 +46,8 @@ impl StateMachine for Lines {
 impl<P: Hosted + 'static> Service<P> for Lines {
     const HAS_TIMERS: bool = false;
 
-    fn listen(clients: TcpListener, door: Door) -> impl Future<Output = ()> + Send + 'static {
-        accept_clients(clients, door, Capabilities::of::<P>())
+    fn listen(clients: TcpListener, handle: NodeHandle) -> impl Future<Output = ()> + Send + 'static {
+        accept_clients(clients, handle, Capabilities::of::<P>())
     }
 
     /// Whoever acquires a lock says whether the lease of its holder has ended.

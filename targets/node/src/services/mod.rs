@@ -1,10 +1,10 @@
 //! What a node replicates, and what its clients speak: each service is a state machine and a way to listen, and the host knows no more
 //! of it.
 
-mod asker;
-mod door;
+mod handle;
 mod kv;
 mod lines;
+mod requester;
 mod timers;
 mod znodes;
 
@@ -15,9 +15,9 @@ use splitbrain_zab::Zab;
 use splitbrain_znodes::Znodes;
 use tokio::net::TcpListener;
 
-pub(crate) use asker::{Answered, Asker, Told};
-pub(crate) use door::{Door, accept};
+pub(crate) use handle::{NodeHandle, accept};
 pub(crate) use lines::Lines;
+pub(crate) use requester::{CoreReply, Payload, Requester};
 pub(crate) use timers::{Timer, Timers};
 
 use crate::args::NodeArgs;
@@ -30,7 +30,7 @@ pub(crate) trait Service<P: Hosted>: StateMachine + Send + 'static {
     const HAS_TIMERS: bool;
 
     /// Serves clients for ever.
-    fn listen(clients: TcpListener, door: Door) -> impl Future<Output = ()> + Send + 'static;
+    fn listen(clients: TcpListener, handle: NodeHandle) -> impl Future<Output = ()> + Send + 'static;
 
     /// Completes a command of a client of this node by what the replicated state cannot know, such as the time.
     fn complete(&mut self, command: Vec<u8>, now: Time) -> Vec<u8> {
@@ -56,16 +56,16 @@ pub(crate) const NAMES: &[&str] = &["kv", "znodes"];
 pub(crate) fn run_named(args: &NodeArgs) -> Option<Result<(), NodeError>> {
     let name = args.mutant.as_deref();
     Some(match args.protocol.as_str() {
-        "kv" => planted(name, splitbrain_kv::MUTANTS)
+        "kv" => find_mutant(name, splitbrain_kv::MUTANTS)
             .and_then(|mutant| run_with::<Raft, _>(args, None, Kv::with(mutant))),
-        "znodes" => planted(name, splitbrain_znodes::MUTANTS)
+        "znodes" => find_mutant(name, splitbrain_znodes::MUTANTS)
             .and_then(|mutant| run_with::<Zab, _>(args, None, Znodes::with(mutant))),
         _ => return None,
     })
 }
 
 /// The planted bug of this name, among those of a service.
-fn planted<M: Copy>(name: Option<&str>, known: &[Planted<M>]) -> Result<Option<M>, NodeError> {
+fn find_mutant<M: Copy>(name: Option<&str>, known: &[Planted<M>]) -> Result<Option<M>, NodeError> {
     let found = name.map(|name| Planted::named(known, name)).transpose();
     found.map_err(|error: UnknownMutant| {
         let known: Vec<_> = known.iter().map(|info| info.name).collect();

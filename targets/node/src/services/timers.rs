@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use splitbrain_consensus::Time;
 
 /// How often the leader looks for what is due.
-const LOOK_EVERY_US: u64 = 50_000;
+const CHECK_INTERVAL_US: u64 = 50_000;
 /// After how long what was due is proposed again, if it still is: the first proposal may have been lost.
-const AGAIN_AFTER_US: u64 = 1_000_000;
+const RETRY_AFTER_US: u64 = 1_000_000;
 
 /// A command that is to be carried out when it was wanted for some time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,13 +24,13 @@ pub(crate) struct Timer {
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
     due_at: BTreeMap<Vec<u8>, Time>,
-    next_look: Time,
+    next_check: Time,
 }
 
 impl Timers {
     /// When to look again.
-    pub(crate) fn next_look(&self) -> Time {
-        self.next_look
+    pub(crate) fn next_check(&self) -> Time {
+        self.next_check
     }
 
     /// Forgets all: whoever leads next lets each run for its whole time, as etcd does.
@@ -40,17 +40,17 @@ impl Timers {
 
     /// The commands that are due, of those that the service wants. A timer that is new begins now, never before what it is about has been
     /// applied: so no lease ends too early by this clock.
-    pub(crate) fn due(&mut self, wanted: Vec<Timer>, now: Time) -> Vec<Vec<u8>> {
-        self.next_look = now.plus_micros(LOOK_EVERY_US);
+    pub(crate) fn due(&mut self, requested: Vec<Timer>, now: Time) -> Vec<Vec<u8>> {
+        self.next_check = now.plus_micros(CHECK_INTERVAL_US);
         let mut running = std::mem::take(&mut self.due_at);
         let mut due = Vec::new();
-        for Timer { command, after_us } in wanted {
+        for Timer { command, after_us } in requested {
             let mut at = running
                 .remove(&command)
                 .unwrap_or_else(|| now.plus_micros(after_us));
             if now >= at {
                 due.push(command.clone());
-                at = now.plus_micros(AGAIN_AFTER_US);
+                at = now.plus_micros(RETRY_AFTER_US);
             }
             self.due_at.insert(command, at);
         }
@@ -71,9 +71,9 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_due_when_it_was_wanted_for_its_time() {
+    fn a_command_is_due_after_its_delay() {
         let mut timers = Timers::default();
-        let mut due = |wanted, now| timers.due(wanted, Time(now));
+        let mut due = |requested, now| timers.due(requested, Time(now));
         assert!(due(vec![timer(1)], 1_000).is_empty());
         assert!(due(vec![timer(1), timer(2)], 1_099).is_empty());
         assert_eq!(due(vec![timer(1), timer(2)], 1_100), [[1]]);
@@ -83,16 +83,16 @@ mod tests {
     }
 
     #[test]
-    fn what_was_proposed_in_vain_is_proposed_again() {
+    fn a_lost_proposal_is_retried() {
         let mut timers = Timers::default();
         timers.due(vec![timer(1)], Time(0));
         assert_eq!(timers.due(vec![timer(1)], Time(100)).len(), 1);
         assert!(timers.due(vec![timer(1)], Time(200)).is_empty());
-        assert_eq!(timers.due(vec![timer(1)], Time(100 + AGAIN_AFTER_US)).len(), 1);
+        assert_eq!(timers.due(vec![timer(1)], Time(100 + RETRY_AFTER_US)).len(), 1);
     }
 
     #[test]
-    fn under_another_leader_all_begins_anew() {
+    fn a_leader_change_restarts_all_timers() {
         let mut timers = Timers::default();
         timers.due(vec![timer(1)], Time(0));
         timers.stop();

@@ -7,13 +7,13 @@ use splitbrain_consensus::{CatchUp, Role, Version};
 use splitbrain_service::wire::{Era, ReplyBody};
 use splitbrain_zab::Zab;
 use splitbrain_znodes::wire::{self, Connect, Frames, Request, What};
-use splitbrain_znodes::{Answer, Command, Error, Query, Told as Brought, Watches, Znodes};
+use splitbrain_znodes::{Answer, Command, Error, Query, Told as StateOutput, Watches, Znodes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::{Answered, Door, Service, Timer, Told, accept};
+use super::{CoreReply, NodeHandle, Payload, Service, Timer, accept};
 use crate::clients::ClientRequest;
 
 /// The longest silence after which a session ends, as the real one is told by the runs of this program.
@@ -26,8 +26,8 @@ const STATUS: &[u8] = b"srvr";
 impl Service<Zab> for Znodes {
     const HAS_TIMERS: bool = true;
 
-    fn listen(clients: TcpListener, door: Door) -> impl Future<Output = ()> + Send + 'static {
-        accept(clients, move |stream| serve(stream, door.clone()))
+    fn listen(clients: TcpListener, handle: NodeHandle) -> impl Future<Output = ()> + Send + 'static {
+        accept(clients, move |stream| serve(stream, handle.clone()))
     }
 
     /// Something may have been heard of a session after its last renewal, for as long as lies between two: so much later it ends.
@@ -43,12 +43,12 @@ impl Service<Zab> for Znodes {
     }
 }
 
-async fn serve(mut stream: TcpStream, door: Door) -> io::Result<()> {
+async fn serve(mut stream: TcpStream, handle: NodeHandle) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut frames = Frames::default();
     let first = loop {
         if frames.spare().starts_with(STATUS) {
-            return stream.write_all(status(&door).await.as_bytes()).await;
+            return stream.write_all(status(&handle).await.as_bytes()).await;
         }
         if let Some(frame) = frames.next_frame().map_err(io::Error::other)? {
             break frame;
@@ -59,7 +59,7 @@ async fn serve(mut stream: TcpStream, door: Door) -> io::Result<()> {
     };
     let connect =
         wire::connect(&first).ok_or_else(|| io::Error::other("the first frame does not start a session"))?;
-    let Some(begun) = begin(&door, connect).await else {
+    let Some(begun) = begin(&handle, connect).await else {
         return Ok(());
     };
     stream
@@ -68,22 +68,22 @@ async fn serve(mut stream: TcpStream, door: Door) -> io::Result<()> {
     let Some(id) = begun else { return Ok(()) };
     let session = Session {
         id,
-        applied: door.applied(),
+        applied: handle.applied(),
         renew_every: Duration::from_millis(connect.timeout_ms.min(TIMEOUT_MS_MAX).into()) / RENEWALS,
         renewed: Instant::now(),
         renewals: JoinSet::new(),
         watches: Watches::default(),
-        door,
+        handle,
     };
     session.run(stream, frames).await
 }
 
 /// Begins a session, or goes on with one: nothing where that has ended. `None` closes the connection, as a server does that is behind what
 /// the client has seen, or serves nobody.
-async fn begin(door: &Door, connect: Connect) -> Option<Option<u64>> {
+async fn begin(handle: &NodeHandle, connect: Connect) -> Option<Option<u64>> {
     let last_seen = connect.last_seen;
-    let admitted = door.ask(ClientRequest::Connect { last_seen }).await?;
-    if !matches!(admitted.told, Told::Host(ReplyBody::ConnectOk)) {
+    let admitted = handle.submit(ClientRequest::Connect { last_seen }).await?;
+    if !matches!(admitted.payload, Payload::Host(ReplyBody::ConnectOk)) {
         return None;
     }
     let command = match connect.session {
@@ -92,24 +92,27 @@ async fn begin(door: &Door, connect: Connect) -> Option<Option<u64>> {
         },
         session => Command::Touch(session),
     };
-    match ask(door, ClientRequest::Write(command.encode())).await?.told {
-        Ok(Brought::Session(id)) => Some(Some(id)),
+    match execute(handle, ClientRequest::Write(command.encode()))
+        .await?
+        .told
+    {
+        Ok(StateOutput::Session(id)) => Some(Some(id)),
         _ => Some(None),
     }
 }
 
 /// Asks the state machine. `None` where there is no result, whatever the reason: the real server then closes the connection.
-async fn ask(door: &Door, request: ClientRequest) -> Option<Answer> {
-    match door.ask(request).await?.told {
-        Told::Result(result) => Answer::decode(&result),
-        Told::Host(_) => None,
+async fn execute(handle: &NodeHandle, request: ClientRequest) -> Option<Answer> {
+    match handle.submit(request).await?.payload {
+        Payload::Result(result) => Answer::decode(&result),
+        Payload::Host(_) => None,
     }
 }
 
 /// A connection with its session. Requests are served one after the other, in the order in which they came.
 struct Session {
     id: u64,
-    door: Door,
+    handle: NodeHandle,
     applied: watch::Receiver<Version>,
     renew_every: Duration,
     renewed: Instant,
@@ -125,10 +128,10 @@ impl Session {
                 self.renew();
                 let request =
                     wire::request(&frame).ok_or_else(|| io::Error::other("a request was truncated"))?;
-                let Some(answer) = self.answer(&request).await else {
+                let Some(response) = self.respond(&request).await else {
                     return Ok(());
                 };
-                stream.write_all(&answer).await?;
+                stream.write_all(&response).await?;
                 if request.what == What::Close {
                     return Ok(());
                 }
@@ -159,20 +162,20 @@ impl Session {
             return;
         }
         self.renewed = Instant::now();
-        let (door, touch) = (self.door.clone(), Command::Touch(self.id).encode());
+        let (handle, touch) = (self.handle.clone(), Command::Touch(self.id).encode());
         self.renewals.spawn(async move {
-            let answer = ask(&door, ClientRequest::Write(touch)).await;
-            answer.is_none_or(|answer| answer.told != Err(Error::SessionExpired))
+            let response = execute(&handle, ClientRequest::Write(touch)).await;
+            response.is_none_or(|response| response.told != Err(Error::SessionExpired))
         });
     }
 
     /// The bytes that answer a request, behind the events that it must not overtake. `None` where the connection is to be closed.
-    async fn answer(&mut self, request: &Request) -> Option<Vec<u8>> {
+    async fn respond(&mut self, request: &Request) -> Option<Vec<u8>> {
         let read = |query: &Query, mode: &str| ClientRequest::Read {
             query: query.encode(),
             mode: Some(mode.to_owned()),
         };
-        let answer = match &request.what {
+        let response = match &request.what {
             What::Write(steps) => {
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
                 let command = Command::Do {
@@ -180,27 +183,33 @@ impl Session {
                     at_ms: now.as_millis() as u64,
                     steps: steps.clone(),
                 };
-                ask(&self.door, ClientRequest::Write(command.encode())).await?
+                execute(&self.handle, ClientRequest::Write(command.encode())).await?
             }
-            What::Close => ask(&self.door, ClientRequest::Write(Command::Close(self.id).encode())).await?,
-            What::Read { query, .. } => ask(&self.door, read(query, "local")).await?,
-            What::Sync(_) => ask(&self.door, read(&Query::Nothing, "sync-local")).await?,
-            What::Ping => self.look(&Query::Nothing).await?,
+            What::Close => {
+                execute(
+                    &self.handle,
+                    ClientRequest::Write(Command::Close(self.id).encode()),
+                )
+                .await?
+            }
+            What::Read { query, .. } => execute(&self.handle, read(query, "local")).await?,
+            What::Sync(_) => execute(&self.handle, read(&Query::Nothing, "sync-local")).await?,
+            What::Ping => self.query_local(&Query::Nothing).await?,
             What::Refused(error) => Answer {
                 told: Err(*error),
-                ..self.look(&Query::Nothing).await?
+                ..self.query_local(&Query::Nothing).await?
             },
         };
-        let mut bytes = self.events(Some(answer.zxid)).await?;
+        let mut bytes = self.events(Some(response.zxid)).await?;
         if let What::Read { query, watches: true } = &request.what {
-            self.watch(query, answer.told.is_ok());
+            self.watch(query, response.told.is_ok());
         }
-        bytes.extend(wire::reply(request, &answer));
+        bytes.extend(wire::reply(request, &response));
         Some(bytes)
     }
 
-    async fn look(&self, query: &Query) -> Option<Answer> {
-        ask(&self.door, ClientRequest::Look(query.encode())).await
+    async fn query_local(&self, query: &Query) -> Option<Answer> {
+        execute(&self.handle, ClientRequest::LocalQuery(query.encode())).await
     }
 
     /// Leaves a watch where something was read. Whether there is a node can also be watched where there is none.
@@ -218,16 +227,17 @@ impl Session {
         let mut changes = Vec::new();
         let mut seen = until;
         if !self.watches.is_empty() {
-            let answer = self.look(&Query::Changes(self.watches.seen())).await?;
-            let Ok(Brought::Changes(since)) = answer.told else {
+            let response = self.query_local(&Query::Changes(self.watches.seen())).await?;
+            let Ok(StateOutput::Changes(since)) = response.told else {
                 return None;
             };
             changes = since;
-            seen = until.or(Some(answer.zxid));
+            seen = until.or(Some(response.zxid));
         }
-        let told = self.watches.advance(&changes, seen?);
+        let events = self.watches.advance(&changes, seen?);
         Some(
-            told.iter()
+            events
+                .iter()
                 .flat_map(|(event, path)| wire::event(*event, path))
                 .collect(),
         )
@@ -235,14 +245,14 @@ impl Session {
 }
 
 /// What is answered to who asks where the server stands, in the words of the real one.
-async fn status(door: &Door) -> String {
+async fn status(handle: &NodeHandle) -> String {
     const SILENT: &str = "This ZooKeeper instance is not currently serving requests\n";
-    let Some(Answered { served, told }) = door.ask(ClientRequest::Status).await else {
+    let Some(CoreReply { served, payload }) = handle.submit(ClientRequest::Status).await else {
         return SILENT.to_owned();
     };
-    let Told::Host(ReplyBody::StatusOk {
+    let Payload::Host(ReplyBody::StatusOk {
         applied, catch_up, ..
-    }) = told
+    }) = payload
     else {
         return SILENT.to_owned();
     };

@@ -143,17 +143,17 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_segment_is_read_whole() {
+    fn an_intact_segment_is_read_completely() {
         assert_eq!(read(&segment(1).0), (PAYLOADS.to_vec(), None));
     }
 
     #[test]
-    fn a_cut_at_any_byte_behind_the_base_is_a_torn_tail_and_before_it_corruption() {
+    fn truncation_is_a_torn_tail_after_the_base_and_corruption_before_it() {
         let synced = 1;
         let (bytes, ends) = segment(synced);
         for cut in 0..bytes.len() {
-            let whole = ends.iter().filter(|&&end| end <= cut).count().saturating_sub(1);
-            let offset = if cut < HEADER_BYTES { 0 } else { ends[whole] };
+            let complete = ends.iter().filter(|&&end| end <= cut).count().saturating_sub(1);
+            let offset = if cut < HEADER_BYTES { 0 } else { ends[complete] };
             let expected = if cut < ends[synced] {
                 Some(Damage::Corrupt { offset })
             } else if offset == cut {
@@ -163,14 +163,14 @@ mod tests {
             };
             assert_eq!(
                 read(&bytes[..cut]),
-                (PAYLOADS[..whole].to_vec(), expected),
+                (PAYLOADS[..complete].to_vec(), expected),
                 "cut at {cut}"
             );
         }
     }
 
     #[test]
-    fn a_flipped_bit_is_found_and_only_in_the_last_record_taken_for_a_torn_tail() {
+    fn a_bit_flip_is_detected_and_is_a_torn_tail_only_in_the_last_record() {
         let synced = 1;
         let (bytes, ends) = segment(synced);
         for bit in 0..bytes.len() * 8 {
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn zeros_behind_the_last_record_are_a_torn_tail() {
+    fn zeros_after_the_last_record_are_a_torn_tail() {
         let (mut bytes, ends) = segment(0);
         bytes.extend_from_slice(&[0; 4096]);
         assert_eq!(

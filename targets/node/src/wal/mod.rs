@@ -15,6 +15,6 @@ mod format;
 mod segment;
 mod writer;
 
-pub(crate) use segment::sync_folder;
+pub(crate) use segment::sync_dir;
 pub use segment::{Segment, WalError};
 pub use writer::{Batch, Progress, Writer};

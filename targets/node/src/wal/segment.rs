@@ -58,7 +58,7 @@ impl WalError {
 /// The one live segment of a data folder, open for appending.
 #[derive(Debug)]
 pub struct Segment {
-    folder: PathBuf,
+    dir: PathBuf,
     number: u64,
     path: PathBuf,
     file: File,
@@ -66,18 +66,18 @@ pub struct Segment {
 }
 
 impl Segment {
-    /// Opens the log in `folder`, which exists, and reads all its records, oldest first. A torn tail is cut off,
+    /// Opens the log in `dir`, which exists, and reads all its records, oldest first. A torn tail is cut off,
     /// and what an interrupted replacement left behind is removed. A folder without a log gets an empty one.
     ///
     /// # Errors
     /// If something that was persisted is unreadable, or the system refuses.
-    pub fn open<R: Serialize + DeserializeOwned>(folder: &Path) -> Result<(Self, Vec<R>), WalError> {
+    pub fn open<R: Serialize + DeserializeOwned>(dir: &Path) -> Result<(Self, Vec<R>), WalError> {
         // The newest segment must be known by its name for good before older ones go.
-        sync_folder(folder)?;
-        let Some(number) = remove_leftovers(folder)? else {
-            return Ok((Self::create::<R>(folder, 1, &[])?, Vec::new()));
+        sync_dir(dir)?;
+        let Some(number) = remove_leftovers(dir)? else {
+            return Ok((Self::create::<R>(dir, 1, &[])?, Vec::new()));
         };
-        let path = segment_path(folder, number);
+        let path = segment_path(dir, number);
         let bytes = fs::read(&path).map_err(WalError::io("read", &path))?;
         let (payloads, damage) = format::scan(&bytes);
         let file = OpenOptions::new()
@@ -107,7 +107,7 @@ impl Segment {
         let records = payloads.into_iter().map(decode).collect::<Result<_, _>>()?;
         Ok((
             Self {
-                folder: folder.to_owned(),
+                dir: dir.to_owned(),
                 number,
                 path,
                 file,
@@ -143,14 +143,14 @@ impl Segment {
     /// # Errors
     /// If the system refuses.
     pub fn replace<R: Serialize>(&mut self, records: &[R]) -> Result<(), WalError> {
-        let next = Self::create(&self.folder, self.number + 1, records)?;
+        let next = Self::create(&self.dir, self.number + 1, records)?;
         let old = std::mem::replace(self, next).path;
         fs::remove_file(&old).map_err(WalError::io("remove", &old))
     }
 
     /// Writes a segment under a temporary name, syncs it, and only then gives it its own.
-    fn create<R: Serialize>(folder: &Path, number: u64, records: &[R]) -> Result<Self, WalError> {
-        let path = segment_path(folder, number);
+    fn create<R: Serialize>(dir: &Path, number: u64, records: &[R]) -> Result<Self, WalError> {
+        let path = segment_path(dir, number);
         let temporary = path.with_extension("tmp");
         let mut bytes = vec![0; HEADER_BYTES];
         append_all(&mut bytes, records);
@@ -163,9 +163,9 @@ impl Segment {
             .map_err(WalError::io("open", &temporary))?;
         file.sync_all().map_err(WalError::io("sync", &temporary))?;
         fs::rename(&temporary, &path).map_err(WalError::io("rename", &temporary))?;
-        sync_folder(folder)?;
+        sync_dir(dir)?;
         Ok(Self {
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
             number,
             path,
             file,
@@ -183,23 +183,23 @@ fn append_all(out: &mut Vec<u8>, records: &[impl Serialize]) {
     }
 }
 
-fn segment_path(folder: &Path, number: u64) -> PathBuf {
-    folder.join(format!("wal-{number:010}.log"))
+fn segment_path(dir: &Path, number: u64) -> PathBuf {
+    dir.join(format!("wal-{number:010}.log"))
 }
 
 /// Makes the names in a folder durable.
-pub(crate) fn sync_folder(folder: &Path) -> Result<(), WalError> {
-    File::open(folder)
+pub(crate) fn sync_dir(dir: &Path) -> Result<(), WalError> {
+    File::open(dir)
         .and_then(|file| file.sync_all())
-        .map_err(WalError::io("sync the directory", folder))
+        .map_err(WalError::io("sync the directory", dir))
 }
 
 /// Removes temporary files and all segments but the newest, whose number it returns. The newest is the log: it
 /// got its name only when it was whole.
-fn remove_leftovers(folder: &Path) -> Result<Option<u64>, WalError> {
+fn remove_leftovers(dir: &Path) -> Result<Option<u64>, WalError> {
     let (mut numbers, mut leftovers) = (Vec::new(), Vec::new());
-    for entry in fs::read_dir(folder).map_err(WalError::io("read the directory", folder))? {
-        let path = entry.map_err(WalError::io("read the directory", folder))?.path();
+    for entry in fs::read_dir(dir).map_err(WalError::io("read the directory", dir))? {
+        let path = entry.map_err(WalError::io("read the directory", dir))?.path();
         let name = path
             .file_name()
             .and_then(|name| name.to_str())
@@ -215,7 +215,7 @@ fn remove_leftovers(folder: &Path) -> Result<Option<u64>, WalError> {
     }
     numbers.sort_unstable();
     let newest = numbers.pop();
-    leftovers.extend(numbers.into_iter().map(|number| segment_path(folder, number)));
+    leftovers.extend(numbers.into_iter().map(|number| segment_path(dir, number)));
     for path in leftovers {
         tracing::info!(path = %path.display(), "removed the leftovers of an interrupted log replacement");
         fs::remove_file(&path).map_err(WalError::io("remove", &path))?;
@@ -231,12 +231,12 @@ mod tests {
         range.map(|at| format!("record {at}")).collect()
     }
 
-    fn reopen(folder: &Path) -> (Segment, Vec<String>) {
-        Segment::open(folder).unwrap()
+    fn reopen(dir: &Path) -> (Segment, Vec<String>) {
+        Segment::open(dir).unwrap()
     }
 
-    fn log_file(folder: &Path) -> PathBuf {
-        let mut paths: Vec<_> = fs::read_dir(folder)
+    fn log_file(dir: &Path) -> PathBuf {
+        let mut paths: Vec<_> = fs::read_dir(dir)
             .unwrap()
             .map(|entry| entry.unwrap().path())
             .collect();
@@ -245,19 +245,19 @@ mod tests {
     }
 
     #[test]
-    fn what_was_flushed_is_read_again() {
-        let folder = tempfile::tempdir().unwrap();
-        let (mut segment, found) = reopen(folder.path());
+    fn flushed_records_are_recovered() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut segment, found) = reopen(dir.path());
         assert!(found.is_empty());
         segment.append(&records(0..3));
         segment.flush(true).unwrap();
         segment.append(&records(3..4));
         segment.flush(false).unwrap();
-        assert_eq!(reopen(folder.path()).1, records(0..4));
+        assert_eq!(reopen(dir.path()).1, records(0..4));
     }
 
     #[test]
-    fn a_cut_at_any_byte_keeps_the_whole_records_and_appending_goes_on() {
+    fn truncation_at_any_byte_keeps_the_complete_records_and_allows_appends() {
         let source = tempfile::tempdir().unwrap();
         let (mut segment, _) = reopen(source.path());
         segment.append(&records(0..3));
@@ -265,28 +265,28 @@ mod tests {
         let bytes = fs::read(log_file(source.path())).unwrap();
         let record_bytes = (bytes.len() - HEADER_BYTES) / 3;
         for cut in HEADER_BYTES..=bytes.len() {
-            let folder = tempfile::tempdir().unwrap();
-            fs::write(segment_path(folder.path(), 1), &bytes[..cut]).unwrap();
-            let (mut segment, found) = reopen(folder.path());
-            let whole = ((cut - HEADER_BYTES) / record_bytes) as u64;
-            assert_eq!(found, records(0..whole), "cut at {cut}");
-            segment.append(&records(whole..whole + 1));
+            let dir = tempfile::tempdir().unwrap();
+            fs::write(segment_path(dir.path(), 1), &bytes[..cut]).unwrap();
+            let (mut segment, found) = reopen(dir.path());
+            let complete = ((cut - HEADER_BYTES) / record_bytes) as u64;
+            assert_eq!(found, records(0..complete), "cut at {cut}");
+            segment.append(&records(complete..complete + 1));
             segment.flush(true).unwrap();
-            assert_eq!(reopen(folder.path()).1, records(0..whole + 1), "cut at {cut}");
+            assert_eq!(reopen(dir.path()).1, records(0..complete + 1), "cut at {cut}");
         }
     }
 
     #[test]
     fn corruption_in_the_middle_is_an_error_with_file_and_offset() {
-        let folder = tempfile::tempdir().unwrap();
-        let (mut segment, _) = reopen(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let (mut segment, _) = reopen(dir.path());
         segment.append(&records(0..3));
         segment.flush(true).unwrap();
-        let path = log_file(folder.path());
+        let path = log_file(dir.path());
         let mut bytes = fs::read(&path).unwrap();
         bytes[HEADER_BYTES + 14] ^= 1;
         fs::write(&path, &bytes).unwrap();
-        let error = Segment::open::<String>(folder.path()).unwrap_err();
+        let error = Segment::open::<String>(dir.path()).unwrap_err();
         assert!(
             matches!(&error, WalError::Corrupt { offset: HEADER_BYTES, path: at } if *at == path),
             "{error}"
@@ -296,55 +296,52 @@ mod tests {
 
     #[test]
     fn records_of_another_protocol_are_an_error() {
-        let folder = tempfile::tempdir().unwrap();
-        let (mut segment, _) = Segment::open::<u8>(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let (mut segment, _) = Segment::open::<u8>(dir.path()).unwrap();
         segment.append(&[200u8]);
         segment.flush(true).unwrap();
-        let error = Segment::open::<String>(folder.path()).unwrap_err();
+        let error = Segment::open::<String>(dir.path()).unwrap_err();
         assert!(matches!(error, WalError::Foreign { .. }), "{error}");
     }
 
     #[test]
     fn a_replaced_log_holds_only_the_new_records() {
-        let folder = tempfile::tempdir().unwrap();
-        let (mut segment, _) = reopen(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let (mut segment, _) = reopen(dir.path());
         segment.append(&records(0..3));
         segment.flush(true).unwrap();
         segment.replace(&records(10..12)).unwrap();
         segment.append(&records(12..13));
         segment.flush(true).unwrap();
-        log_file(folder.path());
-        assert_eq!(reopen(folder.path()).1, records(10..13));
+        log_file(dir.path());
+        assert_eq!(reopen(dir.path()).1, records(10..13));
     }
 
     #[test]
     fn a_replacement_interrupted_before_its_rename_leaves_the_old_log() {
-        let folder = tempfile::tempdir().unwrap();
-        let (mut segment, _) = reopen(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let (mut segment, _) = reopen(dir.path());
         segment.append(&records(0..3));
         segment.flush(true).unwrap();
         fs::write(
-            segment_path(folder.path(), 2).with_extension("tmp"),
+            segment_path(dir.path(), 2).with_extension("tmp"),
             b"half of a seg",
         )
         .unwrap();
-        assert_eq!(reopen(folder.path()).1, records(0..3));
-        log_file(folder.path());
+        assert_eq!(reopen(dir.path()).1, records(0..3));
+        log_file(dir.path());
     }
 
     #[test]
     fn a_replacement_interrupted_before_the_old_log_was_removed_leaves_the_new_one() {
-        let folder = tempfile::tempdir().unwrap();
-        let (mut segment, _) = reopen(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let (mut segment, _) = reopen(dir.path());
         segment.append(&records(0..3));
         segment.flush(true).unwrap();
-        let old = (
-            log_file(folder.path()),
-            fs::read(log_file(folder.path())).unwrap(),
-        );
+        let old = (log_file(dir.path()), fs::read(log_file(dir.path())).unwrap());
         segment.replace(&records(10..12)).unwrap();
         fs::write(&old.0, &old.1).unwrap();
-        assert_eq!(reopen(folder.path()).1, records(10..12));
-        log_file(folder.path());
+        assert_eq!(reopen(dir.path()).1, records(10..12));
+        log_file(dir.path());
     }
 }

@@ -119,9 +119,9 @@ mod tests {
     }
 
     #[test]
-    fn a_dropped_writer_has_written_all_that_was_queued_in_order() {
-        let folder = tempfile::tempdir().unwrap();
-        let (segment, _) = Segment::open::<u64>(folder.path()).unwrap();
+    fn dropping_the_writer_flushes_the_queue_in_order() {
+        let dir = tempfile::tempdir().unwrap();
+        let (segment, _) = Segment::open::<u64>(dir.path()).unwrap();
         let (writer, progress) = Writer::start(segment);
         writer.submit(batch(1, &[1, 2], false));
         writer.submit(batch(2, &[3], false));
@@ -129,14 +129,14 @@ mod tests {
         writer.submit(batch(4, &[11, 12], false));
         drop(writer);
         assert!(matches!(*progress.borrow(), Progress::Persisted(4)));
-        assert_eq!(Segment::open::<u64>(folder.path()).unwrap().1, [10, 11, 12]);
+        assert_eq!(Segment::open::<u64>(dir.path()).unwrap().1, [10, 11, 12]);
     }
 
     #[test]
     fn a_log_that_cannot_be_written_is_reported_and_persists_nothing() {
-        let folder = tempfile::tempdir().unwrap();
-        let (segment, _) = Segment::open::<u64>(folder.path()).unwrap();
-        folder.close().unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let (segment, _) = Segment::open::<u64>(dir.path()).unwrap();
+        dir.close().unwrap();
         let (writer, progress) = Writer::start(segment);
         writer.submit(batch(1, &[10], true));
         drop(writer);

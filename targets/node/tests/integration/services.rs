@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use splitbrain_consensus::NodeId;
 use splitbrain_node::{ClockRate, NodeArgs, run_named};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
 /// Starts a node of its own, which ends with all tests, and returns where it serves clients.
@@ -18,7 +18,7 @@ pub(crate) fn start(protocol: &str, options: &[(String, String)]) -> SocketAddr 
     static LAST: AtomicU8 = AtomicU8::new(1);
     let ip = [127, 83, 2, LAST.fetch_add(1, Ordering::Relaxed)];
     let [client, peer] = [7000, 7001].map(|port| SocketAddr::from((ip, port)));
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let args = NodeArgs {
         protocol: protocol.to_owned(),
         id: 1,
@@ -26,7 +26,7 @@ pub(crate) fn start(protocol: &str, options: &[(String, String)]) -> SocketAddr 
         observers: Vec::new(),
         client_addr: client,
         peers: vec![(NodeId(1), peer)],
-        data: folder.path().join("data"),
+        data: dir.path().join("data"),
         seed: 1,
         mutant: None,
         options: options.to_vec(),
@@ -35,7 +35,7 @@ pub(crate) fn start(protocol: &str, options: &[(String, String)]) -> SocketAddr 
         log: tracing::Level::WARN,
     };
     spawn(move || {
-        let _folder = folder;
+        let _dir = dir;
         run_named(&args).unwrap();
     });
     client
@@ -46,7 +46,7 @@ pub(crate) fn connect(addr: SocketAddr) -> TcpStream {
     loop {
         match TcpStream::connect(addr) {
             Ok(stream) => {
-                stream.set_read_timeout(Some(PATIENCE)).unwrap();
+                stream.set_read_timeout(Some(TIMEOUT)).unwrap();
                 return stream;
             }
             Err(error) => {
@@ -72,10 +72,10 @@ fn post(addr: SocketAddr, path: &str, body: &Value) -> TcpStream {
 }
 
 /// The status and the body of its answer.
-fn ask(addr: SocketAddr, path: &str, body: &Value) -> (u16, Value) {
-    let mut answer = String::new();
-    post(addr, path, body).read_to_string(&mut answer).unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").expect("a head and a body");
+fn request_json(addr: SocketAddr, path: &str, body: &Value) -> (u16, Value) {
+    let mut raw_response = String::new();
+    post(addr, path, body).read_to_string(&mut raw_response).unwrap();
+    let (head, body) = raw_response.split_once("\r\n\r\n").expect("a head and a body");
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
     (status, serde_json::from_str(body).unwrap())
 }
@@ -86,49 +86,52 @@ fn a_compacted_revision_is_neither_read_nor_watched() {
     // `a` in base64.
     let key = json!({ "key": "YQ==" });
     for revision in 2..=4 {
-        let (status, told) = ask(addr, "/v3/kv/put", &key);
+        let (status, reply) = request_json(addr, "/v3/kv/put", &key);
         assert_eq!(
-            (status, &told["header"]["revision"]),
+            (status, &reply["header"]["revision"]),
             (200, &json!(revision.to_string()))
         );
     }
-    let (status, _) = ask(addr, "/v3/kv/compaction", &json!({ "revision": "3" }));
+    let (status, _) = request_json(addr, "/v3/kv/compaction", &json!({ "revision": "3" }));
     assert_eq!(status, 200);
     let read = |revision: &str| {
-        ask(
+        request_json(
             addr,
             "/v3/kv/range",
             &json!({ "key": "YQ==", "revision": revision }),
         )
     };
     assert_eq!(read("3").1["kvs"][0]["mod_revision"], json!("3"));
-    let (status, told) = read("2");
+    let (status, reply) = read("2");
     assert_eq!(status, 400);
-    assert!(told["message"].as_str().unwrap().contains("compacted"), "{told}");
+    assert!(
+        reply["message"].as_str().unwrap().contains("compacted"),
+        "{reply}"
+    );
 
     let create = json!({ "create_request": { "key": "YQ==", "start_revision": "2" } });
-    let mut told = String::new();
+    let mut reply = String::new();
     post(addr, "/v3/watch", &create)
-        .read_to_string(&mut told)
+        .read_to_string(&mut reply)
         .unwrap();
     assert!(
-        told.contains(r#""canceled":true"#) && told.contains(r#""compact_revision":"4""#),
-        "{told}"
+        reply.contains(r#""canceled":true"#) && reply.contains(r#""compact_revision":"4""#),
+        "{reply}"
     );
 }
 
 #[test]
-fn a_lease_ends_by_the_clock_of_the_leader_unless_it_is_kept_alive() {
+fn a_lease_expires_by_the_leader_clock_unless_kept_alive() {
     let addr = start("kv", &[]);
     let lease = |id: u64| {
-        let (status, _) = ask(
+        let (status, _) = request_json(
             addr,
             "/v3/lease/grant",
             &json!({ "ID": id.to_string(), "TTL": "1" }),
         );
         assert_eq!(status, 200);
         let key = ["YQ==", "Yg=="][id as usize - 1];
-        ask(
+        request_json(
             addr,
             "/v3/kv/put",
             &json!({ "key": key, "lease": id.to_string() }),
@@ -137,35 +140,35 @@ fn a_lease_ends_by_the_clock_of_the_leader_unless_it_is_kept_alive() {
     lease(1);
     lease(2);
     let is_there = |key: &str| {
-        ask(addr, "/v3/kv/range", &json!({ "key": key }))
+        request_json(addr, "/v3/kv/range", &json!({ "key": key }))
             .1
             .get("kvs")
             .is_some()
     };
     // The second is renewed until the first has ended, which no renewal may outlast.
     while is_there("YQ==") {
-        let (_, told) = ask(addr, "/v3/lease/keepalive", &json!({ "ID": "2" }));
-        assert_eq!(told["result"]["TTL"], json!("1"), "{told}");
+        let (_, reply) = request_json(addr, "/v3/lease/keepalive", &json!({ "ID": "2" }));
+        assert_eq!(reply["result"]["TTL"], json!("1"), "{reply}");
         sleep(POLL);
     }
     assert!(is_there("Yg=="));
     while is_there("Yg==") {
         sleep(POLL);
     }
-    let (_, told) = ask(addr, "/v3/lease/leases", &json!({}));
-    assert_eq!(told.get("leases"), None);
+    let (_, reply) = request_json(addr, "/v3/lease/leases", &json!({}));
+    assert_eq!(reply.get("leases"), None);
 }
 
 #[test]
-fn what_is_not_served_is_refused_by_name() {
+fn unsupported_requests_are_rejected_by_name() {
     let addr = start("kv", &[]);
-    let (status, told) = ask(addr, "/v3/auth/enable", &json!({}));
+    let (status, reply) = request_json(addr, "/v3/auth/enable", &json!({}));
     assert_eq!(status, 404);
     assert!(
-        told["message"].as_str().unwrap().contains("/v3/auth/enable"),
-        "{told}"
+        reply["message"].as_str().unwrap().contains("/v3/auth/enable"),
+        "{reply}"
     );
-    let (status, _) = ask(addr, "/v3/lease/revoke", &json!({ "ID": "77" }));
+    let (status, _) = request_json(addr, "/v3/lease/revoke", &json!({ "ID": "77" }));
     assert_eq!(status, 404);
 }
 
@@ -211,7 +214,7 @@ impl Session {
     }
 
     /// The xid and the error of the next frame, and what follows.
-    fn told(&mut self) -> (i32, i32, Vec<u8>) {
+    fn reply(&mut self) -> (i32, i32, Vec<u8>) {
         let frame = self.receive().expect("the server answers");
         let int = |at: usize| i32::from_be_bytes(frame[at..at + 4].try_into().unwrap());
         (int(0), int(12), frame[16..].to_vec())
@@ -243,19 +246,19 @@ fn open_and_persistent() -> Vec<u8> {
 }
 
 #[test]
-fn a_watch_tells_before_its_client_sees_what_is_new() {
+fn a_watch_fires_before_its_client_sees_the_new_data() {
     let addr = start("znodes", &[]);
     let [mut watcher, mut writer] = [Session::begin(addr), Session::begin(addr)];
     watcher.request(1, GET_DATA, &[&text("/a"), &[0]]);
-    assert_eq!(watcher.told().1, NO_NODE);
+    assert_eq!(watcher.reply().1, NO_NODE);
     writer.request(1, CREATE, &[&text("/a"), &text("old"), &open_and_persistent()]);
-    assert_eq!(writer.told(), (1, 0, text("/a")));
+    assert_eq!(writer.reply(), (1, 0, text("/a")));
     watcher.request(2, GET_DATA, &[&text("/a"), &[1]]);
-    let (_, _, data) = watcher.told();
+    let (_, _, data) = watcher.reply();
     assert!(data.starts_with(&text("old")));
 
     writer.request(2, SET_DATA, &[&text("/a"), &text("new"), &ANY_VERSION]);
-    assert_eq!(writer.told().1, 0);
+    assert_eq!(writer.reply().1, 0);
     watcher.request(3, GET_DATA, &[&text("/a"), &[0]]);
     // Data changed, and the session is connected.
     let event = [
@@ -264,24 +267,24 @@ fn a_watch_tells_before_its_client_sees_what_is_new() {
         text("/a"),
     ]
     .concat();
-    assert_eq!(watcher.told(), (-1, 0, event));
-    let (xid, _, data) = watcher.told();
+    assert_eq!(watcher.reply(), (-1, 0, event));
+    let (xid, _, data) = watcher.reply();
     assert!(xid == 3 && data.starts_with(&text("new")));
 
     // It tells once. What is asked next is answered by nothing else.
     writer.request(3, SET_DATA, &[&text("/a"), &text("newer"), &ANY_VERSION]);
-    assert_eq!(writer.told().1, 0);
+    assert_eq!(writer.reply().1, 0);
     watcher.request(4, GET_DATA, &[&text("/a"), &[0]]);
-    assert_eq!(watcher.told().0, 4);
+    assert_eq!(watcher.reply().0, 4);
 }
 
 #[test]
-fn a_frame_that_is_no_request_ends_the_connection_and_no_more() {
+fn an_invalid_frame_closes_only_its_connection() {
     let addr = start("znodes", &[]);
     let mut session = Session::begin(addr);
     session.0.write_all(&[0xff; 8]).unwrap();
     assert_eq!(session.receive(), None);
     let mut other = Session::begin(addr);
     other.request(1, 99, &[]);
-    assert_eq!(other.told().1, -6, "unimplemented");
+    assert_eq!(other.reply().1, -6, "unimplemented");
 }

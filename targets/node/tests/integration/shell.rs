@@ -59,7 +59,7 @@ fn a_write_at_any_node_is_read_at_every_node() {
 }
 
 #[test]
-fn an_answer_says_who_served_it() {
+fn a_response_names_the_node_that_served_it() {
     let cluster = Cluster::started(2, NEVER);
     let mut client = cluster.client(NodeId(2));
     write(&mut client, 7, 1);
@@ -77,7 +77,7 @@ fn an_answer_says_who_served_it() {
 }
 
 #[test]
-fn compare_and_set_answers_with_what_it_found() {
+fn compare_and_set_returns_the_value_found() {
     let cluster = Cluster::started(1, NEVER);
     let mut client = cluster.client(NodeId(1));
     let cas = |from, to| RequestBody::Cas { key: 7, from, to };
@@ -102,7 +102,7 @@ fn compare_and_set_answers_with_what_it_found() {
 }
 
 #[test]
-fn many_requests_open_on_one_connection_are_each_answered() {
+fn every_pipelined_request_gets_a_response() {
     let cluster = Cluster::started(3, NEVER);
     let mut client = cluster.client(NodeId(2));
     let sent: BTreeSet<u64> = (0..500)
@@ -129,7 +129,7 @@ fn many_requests_open_on_one_connection_are_each_answered() {
 }
 
 #[test]
-fn nonsense_is_answered_and_the_connection_goes_on() {
+fn a_malformed_request_gets_an_error_and_keeps_the_connection() {
     let cluster = Cluster::started(1, NEVER);
     let mut client = cluster.client(NodeId(1));
     client.send_raw(b"hello\n");
@@ -145,7 +145,7 @@ fn nonsense_is_answered_and_the_connection_goes_on() {
 }
 
 #[test]
-fn administrators_are_answered() {
+fn admin_requests_are_served() {
     let cluster = Cluster::started(1, NEVER);
     let mut client = cluster.client(NodeId(1));
     assert_eq!(
@@ -195,17 +195,17 @@ fn restart_all(snapshot_every: u64) {
 }
 
 #[test]
-fn a_restart_finds_what_was_acknowledged_in_the_log() {
+fn a_restart_recovers_acknowledged_writes_from_the_log() {
     restart_all(NEVER);
 }
 
 #[test]
-fn a_restart_finds_what_was_acknowledged_in_a_snapshot_and_the_log() {
+fn a_restart_recovers_acknowledged_writes_from_snapshot_and_log() {
     restart_all(10);
 }
 
 #[test]
-fn a_write_waits_for_a_node_that_is_away_and_is_done_when_it_is_back() {
+fn a_write_blocks_until_a_stopped_node_returns() {
     for snapshot_every in [NEVER, 5] {
         let mut cluster = Cluster::started(3, snapshot_every);
         let mut client = cluster.client(NodeId(1));
@@ -225,12 +225,12 @@ fn a_write_waits_for_a_node_that_is_away_and_is_done_when_it_is_back() {
 }
 
 #[test]
-fn a_client_that_leaves_with_requests_open_harms_nobody() {
+fn a_disconnect_with_open_requests_does_not_affect_other_clients() {
     let mut cluster = Cluster::started(2, NEVER);
     cluster.stop(NodeId(2)).unwrap();
-    let mut leaver = cluster.client(NodeId(1));
-    leaver.send(RequestBody::Write { key: 1, value: 1 });
-    drop(leaver);
+    let mut departing = cluster.client(NodeId(1));
+    departing.send(RequestBody::Write { key: 1, value: 1 });
+    drop(departing);
     cluster.start(NodeId(2));
     let mut client = cluster.client(NodeId(1));
     write(&mut client, 2, 2);
@@ -238,7 +238,7 @@ fn a_client_that_leaves_with_requests_open_harms_nobody() {
 }
 
 #[test]
-fn a_torn_tail_is_cut_off_and_the_node_starts() {
+fn a_torn_tail_is_truncated_at_startup() {
     let mut cluster = Cluster::started(1, NEVER);
     write(&mut cluster.client(NodeId(1)), 7, 1);
     cluster.stop_all();
@@ -271,7 +271,7 @@ fn a_corrupt_log_stops_the_start_with_file_and_offset() {
 }
 
 #[test]
-fn a_log_that_cannot_be_written_ends_the_node() {
+fn an_unwritable_log_stops_the_node() {
     let mut cluster = Cluster::started(1, 3);
     let mut client = cluster.client(NodeId(1));
     write(&mut client, 7, 1);

@@ -13,10 +13,10 @@ trait Number {
     type Version: Copy;
     fn read() -> Vec<u8>;
     /// The number and its version.
-    fn found(answer: &[u8]) -> (u64, Self::Version);
+    fn found(response: &[u8]) -> (u64, Self::Version);
     fn replace(version: Self::Version, number: u64) -> Vec<u8>;
     /// Whether it was still of that version.
-    fn is_replaced(answer: &[u8]) -> bool;
+    fn is_replaced(response: &[u8]) -> bool;
 }
 
 fn number(data: &[u8]) -> u64 {
@@ -35,8 +35,8 @@ impl Number for Kv {
         .encode()
     }
 
-    fn found(answer: &[u8]) -> (u64, u64) {
-        match Answer::decode(answer).unwrap().told {
+    fn found(response: &[u8]) -> (u64, u64) {
+        match Answer::decode(response).unwrap().told {
             Ok(Told::Range(found)) => match found.kvs.first() {
                 Some((_, held)) => (number(&held.value), held.mod_revision),
                 None => (0, 0),
@@ -66,8 +66,8 @@ impl Number for Kv {
         .encode()
     }
 
-    fn is_replaced(answer: &[u8]) -> bool {
-        let told = Answer::decode(answer).unwrap().told;
+    fn is_replaced(response: &[u8]) -> bool {
+        let told = Answer::decode(response).unwrap().told;
         matches!(told, Ok(Told::Txn { succeeded: true, .. }))
     }
 }
@@ -102,8 +102,8 @@ impl Number for Znodes {
         tree::Query::Data("/n".to_owned()).encode()
     }
 
-    fn found(answer: &[u8]) -> (u64, i32) {
-        match tree::Answer::decode(answer).unwrap().told {
+    fn found(response: &[u8]) -> (u64, i32) {
+        match tree::Answer::decode(response).unwrap().told {
             Ok(tree::Told::Data(data, stat)) => (number(&data), stat.version),
             other => panic!("{other:?}"),
         }
@@ -118,8 +118,8 @@ impl Number for Znodes {
         steps(vec![set]).encode()
     }
 
-    fn is_replaced(answer: &[u8]) -> bool {
-        match tree::Answer::decode(answer).unwrap().told {
+    fn is_replaced(response: &[u8]) -> bool {
+        match tree::Answer::decode(response).unwrap().told {
             Ok(tree::Told::All(all)) => all[0].is_ok(),
             other => panic!("{other:?}"),
         }
@@ -198,12 +198,12 @@ impl<S: Number, M: Copy> Clients<M> for Adders<S, M> {
 }
 
 /// Plays some seeds. Returns what went wrong first.
-fn play<P: Simulated, S: Number + StateMachine + Clone>(
+fn run_seeds<P: Simulated, S: Number + StateMachine + Clone>(
     mode: P::ReadMode,
     options: &P::Options,
     blank: &S,
 ) -> Option<String> {
-    let mut answered = (0, 0);
+    let mut completed = (0, 0);
     for seed in 0..20 {
         let mut clients = Adders::<S, P::ReadMode> {
             mode,
@@ -218,11 +218,11 @@ fn play<P: Simulated, S: Number + StateMachine + Clone>(
         if let Some(wrong) = clients.wrong {
             return Some(format!("seed {seed}: {wrong}"));
         }
-        answered = (answered.0 + clients.reads, answered.1 + clients.acknowledged);
+        completed = (completed.0 + clients.reads, completed.1 + clients.acknowledged);
     }
     // Under some seeds hardly anybody is served before everything heals.
-    let (reads, additions) = answered;
-    assert!(reads > 400 && additions > 200, "tested little: {answered:?}");
+    let (reads, additions) = completed;
+    assert!(reads > 400 && additions > 200, "tested little: {completed:?}");
     None
 }
 
@@ -234,10 +234,10 @@ fn kv_on_raft_loses_no_addition() {
         ..splitbrain_raft::Options::default()
     };
     let mode = splitbrain_raft::ReadMode::FollowerReadIndex;
-    assert_eq!(play::<Raft, _>(mode, &options, &Kv::default()), None);
-    let planted = Kv::with(Some(splitbrain_kv::Mutant::CompareOlder));
+    assert_eq!(run_seeds::<Raft, _>(mode, &options, &Kv::default()), None);
+    let mutant = Kv::with(Some(splitbrain_kv::Mutant::CompareOlder));
     assert!(
-        play::<Raft, _>(mode, &options, &planted).is_some(),
+        run_seeds::<Raft, _>(mode, &options, &mutant).is_some(),
         "the planted bug escaped"
     );
 }
@@ -246,5 +246,5 @@ fn kv_on_raft_loses_no_addition() {
 fn znodes_on_zab_loses_no_addition() {
     let options = splitbrain_zab::Options::default();
     let mode = splitbrain_zab::ReadMode::Quorum;
-    assert_eq!(play::<Zab, _>(mode, &options, &with_node()), None);
+    assert_eq!(run_seeds::<Zab, _>(mode, &options, &with_node()), None);
 }

@@ -191,7 +191,7 @@ impl Router {
 
     /// As in Maelstrom, clients have no latency, which would only hide anomalies.
     fn delay(&mut self, packet: Packet) -> Result<(), String> {
-        let latency_ns = self.settings.latency.draw_ns(self.rng.next_u64());
+        let latency_ns = self.settings.latency.sample_ns(self.rng.next_u64());
         if latency_ns == 0 || packet.involves_client {
             return self.route(packet);
         }

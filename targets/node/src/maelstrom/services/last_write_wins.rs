@@ -26,7 +26,7 @@ pub(super) struct LastWriteWins {
     /// The keys of which not all hold the same.
     apart: BTreeSet<String>,
     /// Who tells the next one what it holds.
-    teller: usize,
+    next_sender: usize,
     rng: ChaCha8Rng,
 }
 
@@ -36,18 +36,18 @@ impl LastWriteWins {
             clocks: [0; REPLICAS],
             keys: BTreeMap::new(),
             apart: BTreeSet::new(),
-            teller: 0,
+            next_sender: 0,
             rng: ChaCha8Rng::seed_from_u64(seed),
         }
     }
 
     /// Answers a request, whoever asks.
-    pub(super) fn answer(&mut self, request: &Request) -> Value {
+    pub(super) fn respond(&mut self, request: &Request) -> Value {
         let at = (self.rng.next_u64() % REPLICAS as u64) as usize;
-        self.answer_at(at, request)
+        self.respond_at(at, request)
     }
 
-    fn answer_at(&mut self, at: usize, request: &Request) -> Value {
+    fn respond_at(&mut self, at: usize, request: &Request) -> Value {
         let held = self.keys.get(&request.key).and_then(|held| held[at].as_ref());
         let done = request.act(held.map(|(_, value)| value));
         if let Some(value) = done.change {
@@ -56,15 +56,15 @@ impl LastWriteWins {
             held[at] = Some(((self.clocks[at], at), value));
             self.apart.insert(request.key.clone());
         }
-        done.answer
+        done.response
     }
 
     /// Lets one replica tell another what it holds. After twice as many times as there are replicas, all hold the same, unless
     /// something is written meanwhile.
     pub(super) fn gossip(&mut self) {
-        let from = self.teller;
+        let from = self.next_sender;
         let to = (from + 1) % REPLICAS;
-        self.teller = to;
+        self.next_sender = to;
         self.clocks[to] = self.clocks[to].max(self.clocks[from]);
         let keys = &mut self.keys;
         self.apart.retain(|key| {
@@ -93,14 +93,14 @@ mod tests {
 
     fn all(service: &mut LastWriteWins) -> Vec<Option<u64>> {
         let read = request(json!({"type": "read", "key": "x"}));
-        let mut at = |at| service.answer_at(at, &read)["value"].as_u64();
+        let mut at = |at| service.respond_at(at, &read)["value"].as_u64();
         (0..REPLICAS).map(&mut at).collect()
     }
 
     #[test]
-    fn replicas_differ_until_they_have_heard_of_each_other() {
+    fn replicas_differ_until_they_gossip() {
         let mut service = LastWriteWins::new(1);
-        service.answer_at(3, &write(7));
+        service.respond_at(3, &write(7));
         assert_eq!(all(&mut service), [None, None, None, Some(7), None]);
         (0..2 * REPLICAS).for_each(|_| service.gossip());
         assert_eq!(all(&mut service), [Some(7); REPLICAS]);
@@ -108,15 +108,15 @@ mod tests {
     }
 
     #[test]
-    fn a_later_write_at_a_replica_that_is_behind_is_lost() {
+    fn a_later_write_at_a_lagging_replica_is_lost() {
         let mut service = LastWriteWins::new(1);
-        service.answer_at(0, &write(1));
-        service.answer_at(0, &write(2));
-        service.answer_at(4, &write(3));
+        service.respond_at(0, &write(1));
+        service.respond_at(0, &write(2));
+        service.respond_at(4, &write(3));
         (0..2 * REPLICAS).for_each(|_| service.gossip());
         assert_eq!(all(&mut service), [Some(2); REPLICAS]);
         // Now all know what time it is.
-        service.answer_at(4, &write(4));
+        service.respond_at(4, &write(4));
         (0..2 * REPLICAS).for_each(|_| service.gossip());
         assert_eq!(all(&mut service), [Some(4); REPLICAS]);
     }

@@ -16,11 +16,11 @@ use super::super::Event;
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// A connection on which nothing comes through for so long is given up, by either end. TCP would wait ever longer until it tries
 /// again, and long after the way is free.
-const SILENCE_MAX: Duration = Duration::from_secs(1);
+const IDLE_MAX: Duration = Duration::from_secs(1);
 
 /// Carries `requests`, a line each, to the services at this address, and their answers back as messages that have arrived. What
 /// cannot be delivered is lost, as on the way to another node.
-pub(in super::super) async fn carry(
+pub(in super::super) async fn forward(
     at: SocketAddr,
     mut requests: mpsc::UnboundedReceiver<String>,
     events: mpsc::Sender<Event>,
@@ -28,14 +28,14 @@ pub(in super::super) async fn carry(
     while let Some(first) = requests.recv().await {
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(at)).await {
             // The next request opens a new connection.
-            Ok(Ok(stream)) => drop(converse(stream, first, &mut requests, &events).await),
+            Ok(Ok(stream)) => drop(serve_connection(stream, first, &mut requests, &events).await),
             // What was asked meanwhile is as outdated as the first.
             Ok(Err(_)) | Err(_) => while requests.try_recv().is_ok() {},
         }
     }
 }
 
-async fn converse(
+async fn serve_connection(
     mut stream: TcpStream,
     first: String,
     requests: &mut mpsc::UnboundedReceiver<String>,
@@ -44,7 +44,7 @@ async fn converse(
     watch(&stream)?;
     let (reader, mut writer) = stream.split();
     // Side by side: whoever only wrote while answers wait could wait for ever.
-    let ask = async {
+    let send = async {
         let mut next = Some(first);
         while let Some(request) = next {
             writer.write_all(format!("{request}\n").as_bytes()).await?;
@@ -52,27 +52,27 @@ async fn converse(
         }
         Ok(())
     };
-    let hear = async {
-        let mut answers = BufReader::new(reader).lines();
-        while let Some(answer) = answers.next_line().await? {
+    let receive = async {
+        let mut responses = BufReader::new(reader).lines();
+        while let Some(response) = responses.next_line().await? {
             // The host that takes them is gone only when all ends.
-            let _ = events.send(Event::FromService(answer)).await;
+            let _ = events.send(Event::FromService(response)).await;
         }
         Err(io::ErrorKind::UnexpectedEof.into())
     };
     tokio::select! {
-        ended = ask => ended,
-        ended = hear => ended,
+        ended = send => ended,
+        ended = receive => ended,
     }
 }
 
 /// Sees to it that a connection ends soon after the way is cut.
 pub(super) fn watch(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let seconds = SILENCE_MAX.as_secs() as u32;
+    let seconds = IDLE_MAX.as_secs() as u32;
     setsockopt(stream, sockopt::KeepAlive, &true)?;
     setsockopt(stream, sockopt::TcpKeepIdle, &seconds)?;
     setsockopt(stream, sockopt::TcpKeepInterval, &seconds)?;
-    setsockopt(stream, sockopt::TcpUserTimeout, &(SILENCE_MAX.as_millis() as u32))?;
+    setsockopt(stream, sockopt::TcpUserTimeout, &(IDLE_MAX.as_millis() as u32))?;
     Ok(())
 }

@@ -25,7 +25,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::packet::{Envelope, Header};
 use last_write_wins::LastWriteWins;
-pub(super) use link::carry;
+pub(super) use link::forward;
 use request::{Request, not_served};
 use sequential::Sequential;
 
@@ -71,24 +71,24 @@ impl Services {
     fn take(&mut self, message: Message) -> Option<Message> {
         let Message { src, dest, body } = message;
         let number = body.get("msg_id").cloned();
-        let answer = match (dest.as_str(), Request::read(&body)) {
+        let response = match (dest.as_str(), Request::read(&body)) {
             ("lin-tso", _) if body.get("type").is_some_and(|kind| kind == "ts") => {
                 self.timestamp += 1;
                 json!({"type": "ts_ok", "ts": self.timestamp - 1})
             }
             ("lin-tso", _) => not_served(&body, "ts"),
             (_, Err(refusal)) => refusal,
-            ("seq-kv", Ok(request)) => self.sequential.answer(&src, &request),
-            ("lww-kv", Ok(request)) => self.last_write_wins.answer(&request),
+            ("seq-kv", Ok(request)) => self.sequential.respond(&src, &request),
+            ("lww-kv", Ok(request)) => self.last_write_wins.respond(&request),
             (_, Ok(request)) => {
                 let done = request.act(self.linearizable.get(&request.key));
                 if let Some(value) = done.change {
                     self.linearizable.insert(request.key, value);
                 }
-                done.answer
+                done.response
             }
         };
-        let mut body = answer.as_object().expect("every answer is one").clone();
+        let mut body = response.as_object().expect("every answer is one").clone();
         body.insert("in_reply_to".to_owned(), number?);
         Some(Message {
             src: dest,
@@ -109,7 +109,7 @@ pub async fn serve(listener: TcpListener, seed: u64) -> Infallible {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 // A connection that breaks has ended.
-                Ok((stream, _)) => drop(hosts.spawn(converse(stream, Arc::clone(&services)))),
+                Ok((stream, _)) => drop(hosts.spawn(serve_connection(stream, Arc::clone(&services)))),
                 Err(_) => sleep(ACCEPT_RETRY).await,
             },
             _ = gossip.tick() => locked(&services).last_write_wins.gossip(),
@@ -133,18 +133,18 @@ fn malformed(line: &str, error: &serde_json::Error) -> io::Result<Message> {
 }
 
 /// Answers one host until its connection ends.
-async fn converse(mut stream: TcpStream, services: Arc<Mutex<Services>>) -> io::Result<()> {
+async fn serve_connection(mut stream: TcpStream, services: Arc<Mutex<Services>>) -> io::Result<()> {
     link::watch(&stream)?;
     let (reader, mut writer) = stream.split();
     let mut lines = BufReader::new(reader).lines();
     while let Some(line) = lines.next_line().await? {
-        let answer = match serde_json::from_slice(&big_integers::wrap(line.as_bytes())) {
+        let response = match serde_json::from_slice(&big_integers::wrap(line.as_bytes())) {
             Ok(message) => locked(&services).take(message),
             // Such as a number out of range. The requests behind it must not be lost with the connection.
             Err(error) => Some(malformed(&line, &error)?),
         };
-        if let Some(answer) = answer {
-            let mut line = big_integers::unwrap(&serde_json::to_vec(&answer)?).into_owned();
+        if let Some(response) = response {
+            let mut line = big_integers::unwrap(&serde_json::to_vec(&response)?).into_owned();
             line.push(b'\n');
             writer.write_all(&line).await?;
         }
@@ -159,30 +159,30 @@ mod tests {
     use super::super::Event;
     use super::*;
 
-    fn ask(services: &mut Services, dest: &str, body: impl Into<Value>) -> Option<Value> {
+    fn call(services: &mut Services, dest: &str, body: impl Into<Value>) -> Option<Value> {
         let body: Value = body.into();
         let message = json!({"src": "n1", "dest": dest, "body": body});
-        let answer = services.take(serde_json::from_value(message).unwrap())?;
-        assert_eq!((answer.src.as_str(), answer.dest.as_str()), (dest, "n1"));
-        Some(Value::Object(answer.body))
+        let response = services.take(serde_json::from_value(message).unwrap())?;
+        assert_eq!((response.src.as_str(), response.dest.as_str()), (dest, "n1"));
+        Some(Value::Object(response.body))
     }
 
     #[test]
-    fn each_service_has_its_own_keys_and_answers_by_number() {
+    fn each_service_has_its_own_keys_and_sets_in_reply_to() {
         let mut services = Services::new(1);
         let write = json!({"type": "write", "msg_id": 1, "key": "x", "value": null});
-        let answer = ask(&mut services, "lin-kv", write).unwrap();
-        assert_eq!(answer, json!({"type": "write_ok", "in_reply_to": 1}));
+        let response = call(&mut services, "lin-kv", write).unwrap();
+        assert_eq!(response, json!({"type": "write_ok", "in_reply_to": 1}));
         let read = json!({"type": "read", "msg_id": "two", "key": "x"});
-        let answer = ask(&mut services, "lin-kv", read.clone()).unwrap();
+        let response = call(&mut services, "lin-kv", read.clone()).unwrap();
         assert_eq!(
-            answer,
+            response,
             json!({"type": "read_ok", "value": null, "in_reply_to": "two"})
         );
-        assert_eq!(ask(&mut services, "seq-kv", read.clone()).unwrap()["code"], 20);
-        assert_eq!(ask(&mut services, "lin-tso", read).unwrap()["code"], 10);
+        assert_eq!(call(&mut services, "seq-kv", read.clone()).unwrap()["code"], 20);
+        assert_eq!(call(&mut services, "lin-tso", read).unwrap()["code"], 10);
         let silent = json!({"type": "write", "key": "x", "value": 5});
-        assert_eq!(ask(&mut services, "lin-kv", silent), None);
+        assert_eq!(call(&mut services, "lin-kv", silent), None);
         assert_eq!(services.linearizable["\"x\""], 5);
     }
 
@@ -190,9 +190,9 @@ mod tests {
     fn timestamps_count_from_0() {
         let mut services = Services::new(1);
         for expected in 0..3 {
-            let answer = ask(&mut services, "lin-tso", json!({"type": "ts", "msg_id": 9}));
+            let response = call(&mut services, "lin-tso", json!({"type": "ts", "msg_id": 9}));
             assert_eq!(
-                answer.unwrap(),
+                response.unwrap(),
                 json!({"type": "ts_ok", "ts": expected, "in_reply_to": 9})
             );
         }
@@ -200,24 +200,24 @@ mod tests {
 
     /// Also after the services were away for a while, when what was asked was lost.
     #[tokio::test]
-    async fn a_host_carries_what_its_program_asks() {
+    async fn a_host_forwards_the_requests_of_its_program() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
         let (requests, queue) = mpsc::unbounded_channel();
         let (events, mut inbox) = mpsc::channel(8);
-        tokio::spawn(carry(at, queue, events));
+        tokio::spawn(forward(at, queue, events));
         let mut served = tokio::spawn(serve(listener, 1));
-        for life in 0..2 {
+        for incarnation in 0..2 {
             let request = r#"{"src":"n1","dest":"lin-tso","body":{"type":"ts","msg_id":1}}"#;
-            let answer = loop {
+            let response = loop {
                 requests.send(request.to_owned()).unwrap();
-                let answer = tokio::time::timeout(Duration::from_millis(500), inbox.recv()).await;
-                if let Ok(answer) = answer {
-                    break answer;
+                let response = tokio::time::timeout(Duration::from_millis(500), inbox.recv()).await;
+                if let Ok(response) = response {
+                    break response;
                 }
-                assert_eq!(life, 1, "nothing is lost while nothing is wrong");
+                assert_eq!(incarnation, 1, "nothing is lost while nothing is wrong");
             };
-            let Some(Event::FromService(line)) = answer else {
+            let Some(Event::FromService(line)) = response else {
                 panic!("it is an answer");
             };
             assert!(line.contains("ts_ok"), "{line}");

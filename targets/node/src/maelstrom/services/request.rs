@@ -22,7 +22,7 @@ enum Action {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Done {
     /// The answer, without the number of the request.
-    pub(super) answer: Value,
+    pub(super) response: Value,
     /// What the key holds from now on, where that is something else than before.
     pub(super) change: Option<Value>,
 }
@@ -50,13 +50,16 @@ impl Request {
 
     /// What it does to a key that holds this.
     pub(super) fn act(&self, held: Option<&Value>) -> Done {
-        let answer = |answer: Value| Done { answer, change: None };
+        let response = |response: Value| Done {
+            response,
+            change: None,
+        };
         let set = |to: &Value, kind: &str| Done {
-            answer: json!({"type": kind}),
+            response: json!({"type": kind}),
             change: (held != Some(to)).then(|| to.clone()),
         };
         match (&self.action, held) {
-            (Action::Read, Some(value)) => answer(json!({"type": "read_ok", "value": value})),
+            (Action::Read, Some(value)) => response(json!({"type": "read_ok", "value": value})),
             (Action::Write(value), _) => set(value, "write_ok"),
             (
                 Action::Cas {
@@ -67,11 +70,11 @@ impl Request {
             (Action::Cas { from, to, .. }, Some(value)) if from == value => set(to, "cas_ok"),
             (Action::Cas { from, .. }, Some(value)) => {
                 let text = format!("{} holds {value}, not {from}", self.key);
-                answer(error(ErrorCode::PRECONDITION_FAILED, &text))
+                response(error(ErrorCode::PRECONDITION_FAILED, &text))
             }
             (Action::Read | Action::Cas { .. }, None) => {
                 let text = format!("key {} does not exist", self.key);
-                answer(error(ErrorCode::KEY_DOES_NOT_EXIST, &text))
+                response(error(ErrorCode::KEY_DOES_NOT_EXIST, &text))
             }
         }
     }
@@ -107,7 +110,7 @@ pub(super) mod tests {
             request(serde_json::from_str::<Value>(&body).unwrap())
         };
         let (plain, creating) = (cas(""), cas(r#","create_if_not_exists":true"#));
-        let code = |done: &Done| done.answer["code"].clone();
+        let code = |done: &Done| done.response["code"].clone();
         assert_eq!(code(&plain.act(None)), 20);
         assert_eq!(code(&plain.act(Some(&two))), 22);
         assert_eq!(plain.act(Some(&one)).change, Some(two.clone()));
@@ -116,15 +119,15 @@ pub(super) mod tests {
         let read = request(json!({"type": "read", "key": 1}));
         assert_eq!(code(&read.act(None)), 20);
         assert_eq!(
-            read.act(Some(&one)).answer,
+            read.act(Some(&one)).response,
             json!({"type": "read_ok", "value": one})
         );
         let same = request(json!({"type": "write", "key": 1, "value": "2"})).act(Some(&two));
-        assert_eq!((same.change, same.answer), (None, json!({"type": "write_ok"})));
+        assert_eq!((same.change, same.response), (None, json!({"type": "write_ok"})));
     }
 
     #[test]
-    fn what_is_no_request_is_refused() {
+    fn invalid_requests_are_rejected() {
         let body = json!({"type": "append", "key": 1});
         let refusal = Request::read(body.as_object().unwrap()).unwrap_err();
         assert_eq!(refusal["code"], 10);

@@ -47,7 +47,7 @@ impl Sequential {
     }
 
     /// Answers a request of a client.
-    pub(super) fn answer(&mut self, client: &str, request: &Request) -> Value {
+    pub(super) fn respond(&mut self, client: &str, request: &Request) -> Value {
         let seen = self.seen.get(client).copied().unwrap_or(0).max(self.oldest());
         let mut state = seen + self.rng.next_u64() % (self.newest - seen + 1);
         let mut done = request.act(self.held(&request.key, state));
@@ -60,7 +60,7 @@ impl Sequential {
             state = self.newest;
         }
         self.seen.insert(client.to_owned(), state);
-        done.answer
+        done.response
     }
 
     fn change(&mut self, key: &str, value: Value) {
@@ -82,20 +82,20 @@ mod tests {
     use super::*;
 
     fn write(service: &mut Sequential, client: &str, value: u64) {
-        let answer = service.answer(
+        let response = service.respond(
             client,
             &request(json!({"type": "write", "key": "x", "value": value})),
         );
-        assert_eq!(answer["type"], "write_ok");
+        assert_eq!(response["type"], "write_ok");
     }
 
     fn read(service: &mut Sequential, client: &str) -> Option<u64> {
-        let answer = service.answer(client, &request(json!({"type": "read", "key": "x"})));
-        answer["value"].as_u64()
+        let response = service.respond(client, &request(json!({"type": "read", "key": "x"})));
+        response["value"].as_u64()
     }
 
     #[test]
-    fn reads_are_old_but_never_go_back_nor_behind_the_bound() {
+    fn reads_are_stale_but_monotonic_and_bounded() {
         let mut service = Sequential::new(7);
         let (mut stale, mut last) = (0, 0);
         for value in 1..=500 {
@@ -118,24 +118,25 @@ mod tests {
 
     /// Another way to say what sequential consistency asks: each client goes through the states, and none ever back.
     #[test]
-    fn every_answer_fits_a_state_that_its_client_had_not_passed() {
+    fn every_response_matches_a_state_no_older_than_the_client_has_seen() {
         for seed in 0..20 {
             let (mut service, mut rng) = (Sequential::new(seed), ChaCha8Rng::seed_from_u64(seed));
             let (mut states, mut at) = (vec![BTreeMap::<u64, u64>::new()], [0; 3]);
             for value in 1..400 {
-                let mut draw = |count| rng.next_u64() % count;
-                let (client, key) = (draw(3) as usize, draw(4));
-                let (name, is_write) = (format!("n{client}"), draw(3) == 0);
+                let mut sample = |count| rng.next_u64() % count;
+                let (client, key) = (sample(3) as usize, sample(4));
+                let (name, is_write) = (format!("n{client}"), sample(3) == 0);
                 if is_write {
                     let write = json!({"type": "write", "key": key, "value": value});
-                    service.answer(&name, &request(write));
+                    service.respond(&name, &request(write));
                     let mut next = states.last().unwrap().clone();
                     next.insert(key, value);
                     states.push(next);
                     at[client] = states.len() - 1;
                 } else {
-                    let answer = service.answer(&name, &request(json!({"type": "read", "key": key})));
-                    let fits = |state: &usize| states[*state].get(&key).copied() == answer["value"].as_u64();
+                    let response = service.respond(&name, &request(json!({"type": "read", "key": key})));
+                    let fits =
+                        |state: &usize| states[*state].get(&key).copied() == response["value"].as_u64();
                     let earliest = at[client].max(states.len().saturating_sub(STATES as usize));
                     at[client] = (earliest..states.len()).find(fits).expect("a state fits");
                 }
@@ -150,29 +151,29 @@ mod tests {
             write(&mut service, "n1", 1);
             write(&mut service, "n1", 2);
             let cas = |from| request(json!({"type": "cas", "key": "x", "from": from, "to": 3}));
-            assert_eq!(service.answer("n2", &cas(1))["type"], "error");
+            assert_eq!(service.respond("n2", &cas(1))["type"], "error");
             write(&mut service, "n2", 2);
             // An older state may refuse it, as long as this client has not seen a newer one.
-            while service.answer("n3", &cas(2))["type"] != "cas_ok" {}
+            while service.respond("n3", &cas(2))["type"] != "cas_ok" {}
             assert_eq!(service.held("\"x\"", service.newest), Some(&json!(3)));
         }
     }
 
     /// What a program does that needs the newest value.
     #[test]
-    fn who_changes_something_has_seen_all_before() {
+    fn an_update_observes_all_earlier_updates() {
         let mut service = Sequential::new(1);
         for value in 1..=100 {
             write(&mut service, "n1", value);
             let own = request(json!({"type": "write", "key": "n2", "value": value}));
-            service.answer("n2", &own);
+            service.respond("n2", &own);
             assert_eq!(read(&mut service, "n2"), Some(value));
         }
     }
 
     #[test]
-    fn a_seed_means_the_same_answers() {
-        let play = || {
+    fn responses_are_deterministic_for_a_seed() {
+        let run = || {
             let mut service = Sequential::new(3);
             let step = |value| {
                 write(&mut service, "n1", value);
@@ -180,6 +181,6 @@ mod tests {
             };
             (1..50).map(step).collect::<Vec<_>>()
         };
-        assert_eq!(play(), play());
+        assert_eq!(run(), run());
     }
 }

@@ -18,7 +18,7 @@ use self::single_leader::{Options, SingleLeader};
 
 /// A cluster whose nodes are started and stopped one by one. Their addresses and folders stay.
 pub(crate) struct Cluster {
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     addrs: BTreeMap<NodeId, [SocketAddr; 2]>,
     running: BTreeMap<NodeId, Running>,
     snapshot_every: u64,
@@ -42,7 +42,7 @@ impl Cluster {
             .map(|(id, sockets)| (*id, sockets.each_ref().map(|s| s.local_addr().unwrap())));
         let addrs = addrs.collect();
         Self {
-            folder: tempfile::tempdir().unwrap(),
+            dir: tempfile::tempdir().unwrap(),
             addrs,
             running: BTreeMap::new(),
             snapshot_every,
@@ -130,7 +130,7 @@ impl Cluster {
     }
 
     pub(crate) fn data(&self, id: NodeId) -> std::path::PathBuf {
-        self.folder.path().join(id.to_string())
+        self.dir.path().join(id.to_string())
     }
 
     pub(crate) fn client(&self, id: NodeId) -> Client {

@@ -249,8 +249,8 @@ impl<const SESSIONS: bool> Protocol for SingleLeader<SESSIONS> {
                 last,
                 committed,
             } => {
-                let whole = entries.first().is_none_or(|first| first.index <= self.last() + 1);
-                for entry in entries.into_iter().filter(|_| whole) {
+                let is_contiguous = entries.first().is_none_or(|first| first.index <= self.last() + 1);
+                for entry in entries.into_iter().filter(|_| is_contiguous) {
                     if entry.index > self.last() {
                         self.append(entry);
                     }

@@ -8,24 +8,24 @@ use splitbrain_consensus::{Outgoing, Protocol, Traitor};
 
 /// What the node was told, and what came of it. Clones are of the same node.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Candor {
-    lies: Arc<AtomicBool>,
+pub(crate) struct ByzantineMode {
+    is_enabled: Arc<AtomicBool>,
     forged: Arc<AtomicU64>,
 }
 
-impl Candor {
+impl ByzantineMode {
     /// From now on the node lies, or tells the truth.
-    pub(crate) fn set(&self, lies: bool) {
-        self.lies.store(lies, Ordering::Relaxed);
+    pub(crate) fn set(&self, is_enabled: bool) {
+        self.is_enabled.store(is_enabled, Ordering::Relaxed);
     }
 
     /// What it does, and how many messages it has forged: `lying 120`.
-    pub(crate) fn told(&self) -> String {
-        let stance = match self.lies.load(Ordering::Relaxed) {
+    pub(crate) fn status(&self) -> String {
+        let mode = match self.is_enabled.load(Ordering::Relaxed) {
             true => "lying",
             false => "honest",
         };
-        format!("{stance} {}", self.forged.load(Ordering::Relaxed))
+        format!("{mode} {}", self.forged.load(Ordering::Relaxed))
     }
 
     /// What is sent in place of these messages.
@@ -35,7 +35,7 @@ impl Candor {
         traitor: &mut Traitor<P::Message>,
         messages: Vec<Outgoing<P::Message>>,
     ) -> Vec<Outgoing<P::Message>> {
-        if messages.is_empty() || !self.lies.load(Ordering::Relaxed) {
+        if messages.is_empty() || !self.is_enabled.load(Ordering::Relaxed) {
             return messages;
         }
         let sent = traitor.forge(core, messages);

@@ -8,16 +8,16 @@ use crate::clients::{Outbox, ReplyTo};
 
 /// What is told to a task that asked.
 #[derive(Debug)]
-pub(crate) struct Answered {
+pub(crate) struct CoreReply {
     /// Who served it, and where that node stood.
     pub(crate) served: Served,
     /// The answer.
-    pub(crate) told: Told,
+    pub(crate) payload: Payload,
 }
 
 /// An answer.
 #[derive(Debug)]
-pub(crate) enum Told {
+pub(crate) enum Payload {
     /// Of the state machine, in its own encoding.
     Result(Vec<u8>),
     /// Of the host, or why there is no result.
@@ -26,22 +26,22 @@ pub(crate) enum Told {
 
 /// Whoever waits for the answer to a request.
 #[derive(Debug)]
-pub(crate) enum Asker {
+pub(crate) enum Requester {
     /// A client that speaks lines.
     Line(ReplyTo),
     /// A task that speaks with a client in another way. Where it has gone, so has the client.
-    Task(oneshot::Sender<Answered>),
+    Task(oneshot::Sender<CoreReply>),
     /// Nobody: the node itself wants it done.
-    Nobody,
+    Internal,
 }
 
-impl Asker {
+impl Requester {
     /// Tells what the state machine answered.
     pub(crate) fn result(self, me: NodeId, served: Served, result: &[u8]) {
         match self {
             Self::Line(reply_to) => reply_to.reply(me, served, reply_to.body(result)),
-            Self::Task(task) => answer(task, served, Told::Result(result.to_owned())),
-            Self::Nobody => {}
+            Self::Task(task) => send_reply(task, served, Payload::Result(result.to_owned())),
+            Self::Internal => {}
         }
     }
 
@@ -49,8 +49,8 @@ impl Asker {
     pub(crate) fn reply(self, me: NodeId, served: Served, body: ReplyBody) {
         match self {
             Self::Line(reply_to) => reply_to.reply(me, served, body),
-            Self::Task(task) => answer(task, served, Told::Host(body)),
-            Self::Nobody => {}
+            Self::Task(task) => send_reply(task, served, Payload::Host(body)),
+            Self::Internal => {}
         }
     }
 
@@ -60,7 +60,7 @@ impl Asker {
     }
 }
 
-fn answer(task: oneshot::Sender<Answered>, served: Served, told: Told) {
+fn send_reply(task: oneshot::Sender<CoreReply>, served: Served, payload: Payload) {
     // A task that waits no more has lost its client.
-    let _ = task.send(Answered { served, told });
+    let _ = task.send(CoreReply { served, payload });
 }

@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::sleep;
 
-use super::{Answered, Asker};
+use super::{CoreReply, Requester};
 use crate::clients::ClientRequest;
 use crate::host::Input;
 
@@ -20,7 +20,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// The way to a node's core.
 #[derive(Clone)]
-pub(crate) struct Door {
+pub(crate) struct NodeHandle {
     /// The node.
     pub(crate) me: NodeId,
     /// What reaches the core.
@@ -28,17 +28,20 @@ pub(crate) struct Door {
     applied: watch::Receiver<Version>,
 }
 
-impl Door {
+impl NodeHandle {
     pub(crate) fn new(me: NodeId, inputs: mpsc::Sender<Input>, applied: watch::Receiver<Version>) -> Self {
         Self { me, inputs, applied }
     }
 
     /// Asks, and awaits the answer. `None` where the node stops.
-    pub(crate) async fn ask(&self, request: ClientRequest) -> Option<Answered> {
-        let (task, answered) = oneshot::channel();
-        let asker = Asker::Task(task);
-        self.inputs.send(Input::Client { asker, request }).await.ok()?;
-        answered.await.ok()
+    pub(crate) async fn submit(&self, request: ClientRequest) -> Option<CoreReply> {
+        let (task, receiver) = oneshot::channel();
+        let requester = Requester::Task(task);
+        self.inputs
+            .send(Input::Client { requester, request })
+            .await
+            .ok()?;
+        receiver.await.ok()
     }
 
     /// What is from now on told of everything that is applied: look first, then wait for a change.
