@@ -134,7 +134,7 @@ fn the_verdict_is_kept_if_shrinking_times_out() {
     assert!(found.minimal && !found.reason.contains("not shrunk"), "{found:?}");
 }
 
-/// The two values that came out in the wrong order tell all.
+/// The two values that were dequeued in the wrong order are a complete counterexample.
 #[test]
 fn a_long_queue_needs_no_time_to_be_explained() {
     let mut queue = queue();

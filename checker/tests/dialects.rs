@@ -103,7 +103,7 @@ fn a_read_invoked_with_its_result_does_not_imply_keys() {
     let written = op("write", "[1 1]") + &op("write", "[2 5]");
     let error = read(&(written.clone() + &op("read", "[1 1]"))).unwrap_err();
     assert!(error.starts_with("h:5: every value is a pair"), "{error}");
-    // A read that was never answered tells.
+    // A read that never completed is sufficient.
     assert!(holds(
         &(written.clone() + &op("read", "[1 1]") + &event("invoke", "read", "[1 nil]"))
     ));

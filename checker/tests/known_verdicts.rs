@@ -61,7 +61,7 @@ fn listed(directory: &Path) -> Vec<[String; 3]> {
     text.lines().skip(1).map(row).collect()
 }
 
-/// `INFO  jepsen.util - 0<tab>:invoke<tab>:read<tab>nil`, one event a line, without times: the line stands in.
+/// `INFO  jepsen.util - 0<tab>:invoke<tab>:read<tab>nil`, one event per line. The line number serves as the time.
 fn parse(text: &str) -> History {
     let mut builder = HistoryBuilder::new(&Header::default());
     let mut open: HashMap<u64, Action> = HashMap::new();
@@ -149,8 +149,8 @@ fn registers_have_their_verdicts(directory: &Path) -> usize {
     checked
 }
 
-/// The counterexamples are found again when they are looked at alone, and without any one of their ops they show nothing,
-/// but for the only write of a value that is seen.
+/// Each counterexample is a violation on its own, and is valid without any one of its ops, except for the only write of
+/// an observed value.
 fn counterexamples_are_minimal(directory: &Path) -> usize {
     let mut files = 0;
     for row in listed(directory) {

@@ -1,11 +1,11 @@
-//! Why a history is not linearizable, told in a sentence that is true of it: one small anomaly after the other.
+//! Tests the sentence that explains why a history is not linearizable, on small anomalies.
 
 use splitbrain_checker::codec::{Content, Format, read_from};
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls, expand_drains};
 
-/// Ops like `0 1-2 add 5` or `1 3-4 read -> #{5}`, separated by `;`: process, milliseconds from and to, function, value, answer.
-/// `1!2` failed, and of `1-` nobody knows what became of it.
+/// Ops like `0 1-2 add 5` or `1 3-4 read -> #{5}`, separated by `;`: process, start and end in milliseconds, function,
+/// argument, result. `1!2` failed, and `1-` is indeterminate.
 fn edn(ops: &str) -> String {
     let mut events: Vec<(u64, String)> = Vec::new();
     for op in ops.split(';') {
@@ -43,7 +43,7 @@ fn verdict(model: BuiltIn, ops: &str) -> CallVerdict {
     check_calls(&calls, model, &Options::default()).unwrap().verdict
 }
 
-/// The reason, which a second algorithm must bear out.
+/// The reason, which a second algorithm must confirm.
 fn reason(model: BuiltIn, ops: &str) -> String {
     match verdict(model, ops) {
         CallVerdict::Invalid(found) if found.verified => found.reason,

@@ -1,4 +1,4 @@
-//! Made-up histories to measure with. All are functions of their sizes.
+//! Synthetic histories for benchmarks. Each is determined by its size.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -170,10 +170,10 @@ pub(crate) fn written(history: &History) -> Vec<u8> {
     writer.finish().expect("memory takes all")
 }
 
-/// A call: its function, key, argument and answer.
+/// A call: its function, key, argument and result.
 type CallSpec = (&'static str, Option<Datum>, Datum, Datum);
 
-/// Calls of one object by some clients that are under way all at once, each of which takes effect as it is invoked.
+/// Calls on one object by clients that are all concurrent. Each call takes effect when it is invoked.
 fn calls(ops: u64, clients: u64, mut call: impl FnMut(u64) -> CallSpec) -> Calls {
     let calls = (0..ops).map(|number| {
         let (f, key, argument, result) = call(number);
@@ -239,7 +239,7 @@ pub(crate) fn set(ops: u64, clients: u64, every: u64) -> Calls {
     })
 }
 
-/// A set of ten elements that come and go, asked one at a time.
+/// A set of ten elements that are added, removed and queried one at a time.
 pub(crate) fn set_by_element(ops: u64, clients: u64) -> Calls {
     let mut is_in = [false; 10];
     calls(ops, clients, |number| {
@@ -259,7 +259,7 @@ pub(crate) fn set_by_element(ops: u64, clients: u64) -> Calls {
     })
 }
 
-/// A queue or stack of unique elements: enqueue and dequeue by turns, now and then an answer that it is empty.
+/// A queue or stack of unique elements: alternating enqueues and dequeues, with an occasional empty result.
 pub(crate) fn queue(ops: u64, clients: u64, is_stack: bool) -> Calls {
     let (insert, remove) = if is_stack {
         ("push", "pop")

@@ -1,7 +1,7 @@
-//! What checks cost, in one table: the histories of others beside what Porcupine took, and generated ones of growing
-//! size, concurrency and indeterminacy. Every figure is the best of a few rounds on this machine, now.
+//! Prints a table of check times: third-party histories with Porcupine's times, and generated histories of growing
+//! size, concurrency and indeterminacy. Every figure is the best of a few rounds on this machine.
 //!
-//! `make bench-table`, or `cargo bench -p splitbrain-checker --bench table -- [OPS_MAX]`, with the folder of
+//! `make bench-table`, or `cargo bench -p splitbrain-checker --bench table -- [OPS_MAX]`, with the directory of
 //! histories named by `SPLITBRAIN_HISTORIES`.
 
 #![expect(clippy::print_stdout, reason = "it prints a table")]
@@ -327,7 +327,7 @@ fn anomalies(ops: u64) {
     }
 }
 
-/// The most memory that this process ever held, as the system tells it.
+/// The peak memory of this process, as the operating system reports it.
 fn peak_memory() -> Option<String> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;

@@ -50,7 +50,7 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// The realm of a key. Versions are comparable among the keys of one realm.
+    /// The version domain of a key. Versions are comparable among the keys of one domain.
     pub(super) fn version_domain(&self, key: Key) -> Key {
         match self.versions {
             VersionScope::AllKeys => Key(0),

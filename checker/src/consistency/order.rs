@@ -16,7 +16,7 @@ pub(super) fn all(known: &Known<'_>) -> Option<Counterexample> {
 }
 
 fn check(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexample> {
-    // (realm, time, version, op), by invocation and by return. A write of unknown outcome has no return.
+    // (domain, time, version, op), by invocation and by return. A write of unknown outcome has no return.
     let mut invoked: Vec<(Key, u64, u64, u32)> = Vec::new();
     let mut returned: Vec<(Key, u64, u64, u32)> = Vec::new();
     for (position, op) in known.ops() {
@@ -35,12 +35,12 @@ fn check(known: &Known<'_>, counts: impl Fn(&Op) -> bool) -> Option<Counterexamp
     invoked.sort();
     returned.sort();
     let mut next = 0;
-    // The greatest version so far, in the realm of the last that returned.
+    // The greatest version so far, in the domain of the last op that returned.
     let mut floor: Option<(Key, u64, u32)> = None;
     for (version_domain, start, version, op) in invoked {
         while next < returned.len() && (returned[next].0, returned[next].1) < (version_domain, start) {
             let (of, _, version, op) = returned[next];
-            // Realms are sorted, so a later one replaces the floor.
+            // Domains are sorted, so a later one replaces the floor.
             floor = floor.max(Some((of, version, op)));
             next += 1;
         }

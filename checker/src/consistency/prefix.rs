@@ -133,7 +133,7 @@ fn earlier(known: &Known<'_>, floor: Floor) -> String {
     format!("its own {} on key {}", op.describe(), op.key)
 }
 
-/// A node, a term and a realm of comparable versions.
+/// A node, a term and a domain of comparable versions.
 type Group = (NodeName, u64, Key);
 
 /// Within each group, ops that returned before another was invoked set its floor.

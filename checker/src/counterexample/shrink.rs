@@ -19,7 +19,7 @@ const MEMORY_BYTES: usize = 256 << 20;
 /// From this length on, the cas of a history with few values tie all of them together, so no value can be left out by itself.
 const FOCUSED_OPS_MIN: usize = 24;
 const FOCUSED_TRIES_MAX: usize = 5;
-/// Up to this many reads and writes are left to pruning, which finds all that they can spare.
+/// Up to this many reads and writes are left to pruning, which removes all redundant ones.
 const PRUNED_OPS_MAX: usize = 16;
 
 /// A part of a key that is not linearizable.

@@ -2,8 +2,8 @@
 //!
 //! Most violations reduce to one question about the object for which the culprit observed the wrong answer: is 2 in the
 //! set, or does the register hold 5? The effect of an op on the answer depends on the model ([`Change`]), but the
-//! argument that no order explains the observation does not ([`Case::answer`]). If no such question is found, a generic
-//! reason is reported.
+//! argument that no order explains the observation does not ([`Case::explain_question`]). If no such question is found,
+//! a generic reason is reported.
 
 use super::TimedOp;
 use crate::call::{Call, Calls, Datum, short};

@@ -13,7 +13,7 @@ use crate::{wing_gong, zones};
 
 const MEMORY_BYTES: usize = 1 << 30;
 
-/// One history of each seed: linearizable, spoiled or wild by turns.
+/// One history per seed: linearizable, corrupted or arbitrary, in rotation.
 fn history(seed: u64) -> History {
     let mut choices = Choices::new(seed);
     let shape = Shape::any(&mut choices);

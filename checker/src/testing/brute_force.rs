@@ -3,7 +3,7 @@
 
 use crate::history::{Action, Op, Outcome, Value};
 
-/// Whether some order of `ops`, all on one key, respects real time and is what a register would answer.
+/// Whether some order of `ops`, all on one key, respects real time and is legal for a register.
 pub(crate) fn is_linearizable(ops: &[Op]) -> bool {
     let relevant: Vec<&Op> = ops.iter().filter(|op| demands(op) || may_act(op)).collect();
     extend(&relevant, &mut vec![false; relevant.len()], None)
@@ -50,7 +50,7 @@ fn extend(ops: &[&Op], placed: &mut [bool], held: Option<Value>) -> bool {
     false
 }
 
-/// What a register that holds `held` holds after `op`, if it would answer so.
+/// The value of a register that holds `held` after `op`, if `op` is legal.
 #[expect(clippy::option_option, reason = "the inner one is nil")]
 fn apply_op(op: &Op, held: Option<Value>) -> Option<Option<Value>> {
     match (op.action, op.outcome) {
@@ -64,8 +64,8 @@ fn apply_op(op: &Op, held: Option<Value>) -> Option<Option<Value>> {
     }
 }
 
-/// Whether some order of `ops`, all on one key, respects real time, and is what a register would answer whose reads
-/// may return any of its last `k` values (Golab, Li and Shah 2011). Nil is the first of them.
+/// Whether some order of `ops`, all on one key, respects real time, and is legal for a register whose reads may return
+/// any of its last `k` values (Golab, Li and Shah 2011). The first value is nil.
 pub(crate) fn is_k_atomic(ops: &[Op], k: usize) -> bool {
     let relevant: Vec<&Op> = ops.iter().filter(|op| demands(op) || may_act(op)).collect();
     extend_k(&relevant, &mut vec![false; relevant.len()], &mut vec![None], k)

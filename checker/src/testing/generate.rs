@@ -1,4 +1,4 @@
-//! Random small histories: some linearizable by the way they are made, some of those then spoiled, some wild.
+//! Random small histories: linearizable by construction, corrupted afterward, or arbitrary.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};

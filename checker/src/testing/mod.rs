@@ -41,7 +41,7 @@ pub(crate) fn coverage<T: From<u8> + std::ops::Div<Output = T>>(full: T) -> T {
     }
 }
 
-/// What was known of `calls` at this moment: those without an answer may have taken effect.
+/// The prefix of `calls` up to this time. Calls that are still open may have taken effect.
 pub(crate) fn beginning(calls: &crate::call::Calls, time_ns: u64) -> crate::call::Calls {
     let mut beginning = calls.clone();
     beginning.calls.retain(|call| call.invoked_ns <= time_ns);

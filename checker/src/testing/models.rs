@@ -9,8 +9,8 @@ use crate::linearizable::Options;
 use crate::model::{BuiltIn, CallVerdict, CallsCounterexample, DeadConfiguration, check_calls, decide_calls};
 use crate::orders::OrdersEnd;
 
-/// A history that is linearizable by the way it is made, or one that was then spoiled.
-/// With `unique` nothing is inserted twice. Some registers and counters begin with a value.
+/// A history that is linearizable by construction, and optionally corrupted. With `unique`, no element is inserted
+/// twice. Some registers and counters have an initial value.
 pub(super) fn sample(choices: &mut Choices, model: BuiltIn, corrupted: bool, unique: bool) -> Calls {
     let threads = 1 + choices.below(3) as usize;
     let (requested, possible_calls) = (2 + choices.below(6) as usize, possible_calls(model));
@@ -102,7 +102,7 @@ fn call(number: usize, f: &str, argument: Datum, now: u64) -> Call {
     }
 }
 
-/// Two calls swap their answers or their intervals, or one is left out or returns sooner.
+/// Swaps the results or intervals of two calls, removes a call, or makes one return earlier.
 fn corrupt(choices: &mut Choices, calls: &mut Vec<Call>) {
     for _ in 0..1 + choices.below(10) {
         let (a, b) = (
@@ -133,8 +133,8 @@ fn corrupt(choices: &mut Choices, calls: &mut Vec<Call>) {
     calls.sort_by_key(|call| call.invoked_ns);
 }
 
-/// Straight from the definition: some order of all calls that returned, and of some others, respects real time, and
-/// the object answers so.
+/// The definition: some order of all completed calls, and of some others, respects real time and is legal for the
+/// object.
 fn is_linearizable(model: BuiltIn, calls: &[&Call], placed: &mut [bool], object: &Object) -> bool {
     let is_known = |at: usize| calls[at].outcome == Outcome::Ok;
     let required = |at: usize| is_known(at) && calls[at].completed_ns.is_some();
@@ -175,7 +175,7 @@ fn same_result(f: &str, result: &Datum, recorded: Option<&Datum>) -> bool {
         items
     };
     match recorded {
-        // Only calls without effect have no answer.
+        // Only calls without effect have no result.
         None => true,
         Some(recorded) if f == "read" && recorded.elements().is_some() => sorted(result) == sorted(recorded),
         Some(recorded) => {
@@ -189,7 +189,7 @@ pub(super) fn brute(model: BuiltIn, calls: &[&Call], initial: Option<&Datum>) ->
     is_linearizable(model, calls, &mut vec![false; calls.len()], &object)
 }
 
-/// Of one object that answers in one way only, each order leads to one state, and has all that had returned.
+/// For a single deterministic object, each order leads to one state, and contains all calls that had returned.
 fn assert_dead_are_distinct(model: BuiltIn, history: &Calls, found: &CallsCounterexample) {
     let has_one_way = matches!(
         model,
@@ -276,7 +276,7 @@ fn all_models_agree_with_plain_objects() {
                         .map(|at| {
                             let mut call = history.calls[*at as usize].clone();
                             if call.completed_ns > end {
-                                // It may yet happen, and then with this answer.
+                                // It may still take effect, with this result.
                                 call.completed_ns = None;
                             }
                             call
@@ -300,7 +300,7 @@ fn all_models_agree_with_plain_objects() {
     }
 }
 
-/// So a run can be judged while it goes on.
+/// This allows a run to be checked while it is in progress.
 #[test]
 fn prefixes_of_linearizable_histories_are_linearizable() {
     for (number, model) in all() {
@@ -327,7 +327,7 @@ fn prefixes_of_linearizable_histories_are_linearizable() {
     }
 }
 
-/// What is told of a violation would be true of no history that has none, whichever op were to blame.
+/// No explanation of a violation applies to a valid history, whichever op is taken as the culprit.
 #[test]
 fn linearizable_histories_get_no_explanation() {
     for (number, model) in all() {

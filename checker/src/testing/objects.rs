@@ -1,4 +1,4 @@
-//! Plain objects to hold the models against: what each answers, and what it then is, written down a second time.
+//! Reference implementations of the models: the result and next state of each call, written independently.
 
 use crate::call::Datum;
 use crate::model::BuiltIn;
@@ -23,7 +23,7 @@ pub(crate) fn at_first(model: BuiltIn, initial: Option<&Datum>) -> Object {
         .collect()
 }
 
-/// Calls that may be made of a model, each with a few possible answers if it returns.
+/// The calls that a model supports, each with a few possible results.
 pub(crate) fn possible_calls(model: BuiltIn) -> Vec<(&'static str, Datum)> {
     let ints = || (1..4).map(Datum::Int);
     let with = |f: &'static str| ints().map(move |value| (f, value));
@@ -123,7 +123,7 @@ pub(crate) fn possible_calls(model: BuiltIn) -> Vec<(&'static str, Datum)> {
     }
 }
 
-/// What the object may answer to a call, each with what it then is. Nothing where the call must wait.
+/// The possible results of a call, each with the next state. Empty if the call must block.
 pub(crate) fn apply(model: BuiltIn, object: &Object, f: &str, argument: &Datum) -> Vec<(Datum, Object)> {
     let held = object.get(&Datum::Nil).cloned().unwrap_or(Datum::Nil);
     let same = |result: Datum| vec![(result, object.clone())];
@@ -203,7 +203,7 @@ pub(crate) fn apply(model: BuiltIn, object: &Object, f: &str, argument: &Datum) 
                 return vec![(Datum::Nil, after)];
             }
             after.insert(Datum::Bool(true), Datum::Nil);
-            // A token that nobody was told of may lie below any other, and leave room for more of its kind.
+            // An unobserved token may be lower than any other, and leave room for more such tokens.
             let last = held.as_int();
             let below = last.is_none().then_some(-30..-19).into_iter().flatten();
             let tokens = (last.map_or(-19, |last| last + 1)..=3).chain(below);

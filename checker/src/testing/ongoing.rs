@@ -1,5 +1,5 @@
-//! What is judged of a history while it goes on, against what is judged of the whole: nothing may be called broken early that is not
-//! broken in the end.
+//! Compares online checking with the check of the full history. A violation that is reported early must also be
+//! reported at the end.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ const NARROW: Capacity = Capacity {
     idle_ns: 4,
 };
 
-/// The events by which a recorder would have told a history.
+/// The events that a recorder would have written for a history.
 fn events(history: &History) -> Vec<Event> {
     let mut events: Vec<(u64, usize, bool, Event)> = Vec::new();
     for (at, op) in history.ops.iter().enumerate() {
@@ -57,7 +57,7 @@ fn events(history: &History) -> Vec<Event> {
     events.into_iter().map(|(.., event)| event).collect()
 }
 
-/// The history that these events tell.
+/// The history of these events.
 fn history_of(events: &[Event]) -> History {
     let mut builder = HistoryBuilder::new(&Header::default());
     for event in events {

@@ -167,7 +167,7 @@ fn without_versions_a_history_is_regular_if_some_order_of_its_writes_is() {
     );
 }
 
-/// Without versions nobody knows which of two writes that met is the newer one.
+/// Without versions, the order of two concurrent writes is unknown.
 #[test]
 fn without_versions_only_real_time_shows_a_stale_read() {
     let op = |process, written: Option<i64>, seen: Option<i64>, times: (u64, u64)| Op {

@@ -1,4 +1,4 @@
-//! Random histories of a replicated log: nodes apply it at their own pace, and answer reads from what they have.
+//! Random histories of a replicated log. Nodes apply it at their own pace, and serve reads from their local state.
 
 use super::generate::Choices;
 use crate::history::{Action, History, Key, NodeName, Op, Outcome, ProcessId, ReadModeId, Value, Version};
@@ -16,9 +16,9 @@ pub(crate) struct Faults {
     pub(crate) info: u64,
     /// Ops that do not report their version.
     pub(crate) mute: u64,
-    /// Answers that are made up.
+    /// Responses with fabricated values.
     pub(crate) fabricated: u64,
-    /// Writes whose version does not tell when they entered the log.
+    /// Writes whose version does not match their position in the log.
     pub(crate) misordered: u64,
 }
 

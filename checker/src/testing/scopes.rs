@@ -1,5 +1,5 @@
-//! Versions that order the writes of each key only, against every order of all writes that they allow; and the rule that
-//! nothing is held against a history that is linearizable.
+//! Compares per-key versions with every order of all writes that they allow, and tests that a linearizable history
+//! violates no model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -198,7 +198,7 @@ fn a_violation_is_found_at_any_distance_from_another() {
     assert!(models.check(Consistency::Sequential).is_invalid());
 }
 
-/// What a client that reads the newest value sees of a log, whatever versions are told with it.
+/// The history of a client that always reads the newest value of a log, with arbitrary versions.
 #[test]
 fn no_model_is_violated_by_a_linearizable_history() {
     for seed in 0..cases(300) {
@@ -209,7 +209,7 @@ fn no_model_is_violated_by_a_linearizable_history() {
         };
         let (ops, threads) = (1 + choices.below(30) as usize, 1 + choices.below(5) as usize);
         let mut history = history(&mut choices, faults, ops, threads).for_read_mode(ReadModeId(0));
-        // As the log counts; as a store counts that has a count for each key; and as nobody counts.
+        // Versions by log position, by a counter per key, and arbitrary.
         match seed % 3 {
             0 => {}
             1 => count_per_key(&mut history),

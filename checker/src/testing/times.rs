@@ -1,4 +1,4 @@
-//! Times at the end of all time: whoever looks at a history takes them for the same.
+//! Timestamps near `u64::MAX`, which all algorithms must treat as equal.
 
 use crate::call::{Call, Calls, Datum};
 use crate::certificate::{certify, verify_registers};
@@ -7,7 +7,7 @@ use crate::linearizable::{Options, check_linearizable};
 use crate::model::{BuiltIn, CallVerdict, check_calls};
 use crate::orders::OrdersEnd;
 
-/// Beyond what algorithms tell apart.
+/// Too large for the algorithms to distinguish.
 const LATE: [u64; 4] = [u64::MAX - 3, u64::MAX - 2, u64::MAX - 1, u64::MAX];
 
 fn calls() -> Calls {

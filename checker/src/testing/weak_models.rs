@@ -305,7 +305,7 @@ impl Literal<'_> {
         model == Consistency::Legal || self.ops.iter().filter(is_completed).all(reported)
     }
 
-    /// Versions behind, and nanoseconds behind, of a read without anomaly; `None` if it cannot be judged.
+    /// The staleness in versions and nanoseconds of a read without anomaly, or `None` if it cannot be determined.
     fn staleness(&self, read: &Op) -> Option<(u64, u64)> {
         let key: Vec<&Op> = self.ops.iter().filter(|op| op.key == read.key).collect();
         let witness = |op: &&&Op| {
@@ -445,7 +445,7 @@ fn weaker_models_agree_with_their_definitions() {
         );
         let beyond_legality = count(model, "invalid") - count(Consistency::Legal, "invalid");
         let is_legality = model == Consistency::Legal;
-        // That a read is behind a write which had returned is mostly shown by time, also where no version is told.
+        // Real time usually shows that a read missed a completed write, even without versions.
         let unknown_min = if model == Consistency::Regular { 20 } else { 800 };
         assert!(
             is_legality

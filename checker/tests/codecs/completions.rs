@@ -130,7 +130,7 @@ fn a_read_may_be_invoked_with_an_empty_collection() {
     }
 }
 
-/// Nobody was told what was read: that need not be nothing.
+/// The results of the reads are unknown, which is different from nil.
 #[test]
 fn a_transaction_may_complete_without_a_value() {
     for wrote in ["[[:append 1 2]]", "[[:w 1 2]]"] {
@@ -156,7 +156,7 @@ fn a_list_without_appends_is_empty_among_registers() {
     }
 }
 
-/// What failed, or what nobody knows of, was what it was invoked with, whatever the completion carries.
+/// A failed or indeterminate op keeps the argument of its invocation, regardless of the completion's value.
 #[test]
 fn a_failure_does_not_change_the_argument() {
     for kind in ["fail", "info"] {
@@ -242,7 +242,7 @@ fn a_version_that_contradicts_the_order_is_no_less_wrong_than_a_value() {
         let models = Models::new(&history, scope, &Options::default());
         let verdict = models.check(Consistency::Linearizable);
         assert_eq!(models.holds(Consistency::Linearizable), Some(verdict.is_valid()));
-        // Whoever verifies a certificate sees no versions.
+        // The verifier of a certificate sees no versions.
         let certificate = certify(&history, &verdict, &Options::default());
         assert_eq!(
             certificate.err(),
@@ -261,7 +261,7 @@ fn a_version_that_contradicts_the_order_is_no_less_wrong_than_a_value() {
     assert!(then(write("[nil 3]", "[3 3]")).is_some());
 }
 
-/// Whoever chooses both parts of a pair writes no version.
+/// If the client chooses both parts of a pair, neither is a version.
 #[test]
 fn registers_of_two_fields_have_no_versions() {
     for key in ["", "7 "] {
@@ -314,7 +314,7 @@ fn transactions_need_no_invocations() {
     // As Jepsen's long-fork test calls them.
     let named = cycle.replace(":type :ok", ":type :ok, :f :read");
     assert!(!holds(&calls(&named, Format::JepsenEdn)));
-    // Whoever comes first in the file may have happened last.
+    // The first transaction in the file may have happened last.
     let late =
         "{:process 0, :type :ok, :value [[:r :a [1]]]}\n{:process 0, :type :ok, :value [[:append :a 1]]}\n";
     let Imported { content, notes, .. } = read(late, Format::JepsenEdn).unwrap();
@@ -357,7 +357,7 @@ fn transactions_need_no_process_where_they_do_not_overlap() {
     );
 }
 
-/// The function tells whose completion it is, where only one op of it is open.
+/// The function identifies the op of a completion, if only one op with that function is open.
 #[test]
 fn ops_need_no_process_if_their_functions_differ() {
     let event = |kind: &str, f: &str, value: &str| format!("{{:type :{kind} :f :{f} :value {value}}}\n");

@@ -31,7 +31,7 @@ fn holds(read: &Imported) -> bool {
     matches!(report.verdict, CallVerdict::Valid(_))
 }
 
-/// What each version writes before an event, and lines of other kinds that stand between.
+/// The prefix that each version writes before an event, and unrelated lines between events.
 #[test]
 fn logs_of_every_version_are_read() {
     let console = "INFO [2021-04-13 23:32:29,761] jepsen worker 0 - jepsen.util ";

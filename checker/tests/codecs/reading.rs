@@ -330,8 +330,8 @@ fn a_file_that_cannot_be_opened_is_named() {
     );
 }
 
-/// A client by any other name is one: what it was answered must not be left out. Jepsen's fault injector, and what behaves
-/// like it, is none.
+/// A client may have any name, and its responses must not be dropped. Jepsen's nemesis, and any process that behaves
+/// like it, is not a client.
 #[test]
 fn a_named_process_is_a_client_if_it_invokes_or_completes() {
     let calls = |text: &str| match read(text, Format::JepsenEdn).unwrap().content {

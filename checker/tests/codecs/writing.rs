@@ -1,4 +1,4 @@
-//! What is written is read back; damaged text harms nobody.
+//! Histories survive a round trip, and damaged input is handled safely.
 
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::{Content, Format, Imported, export_calls, read_bytes, to_registers};
@@ -36,7 +36,7 @@ fn histories_round_trip() {
     assert_eq!(parsed.history.ops.len(), original.calls.len());
 }
 
-/// No text, however damaged, makes a reader panic or go on for ever.
+/// No damaged input makes a reader panic or loop forever.
 #[test]
 fn damaged_text_is_read_or_refused() {
     let json = exported(&calls(JEPSEN, Format::JepsenEdn), Format::ElleJson);
@@ -124,7 +124,7 @@ fn json_holds_every_number_that_it_can_write_and_no_two_processes_as_one() {
     assert_eq!((losses.len(), losses[0].count), (1, 1), "{losses:?}");
 }
 
-/// Whoever writes down only what was answered does not say what began before what: nor does what is written of it.
+/// A history of completions only has no real-time order, and its export must not add one.
 #[test]
 fn transactions_without_invocations_stay_unordered() {
     let line = |process, time, value| {

@@ -8,7 +8,7 @@ use splitbrain_checker::history::Problem;
 
 use super::memory::most_held;
 
-/// Gives `first`, and then `again` for ever, and counts.
+/// Yields `first`, then repeats `again` forever, and counts.
 struct Endless {
     first: Vec<u8>,
     /// `again`, repeated to a block.

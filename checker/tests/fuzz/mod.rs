@@ -1,9 +1,9 @@
 //! Fuzzing of everything that reads a history. Each target applies a fixed series of random edits to valid histories.
 //! `make fuzz` sets `SPLITBRAIN_FUZZ_SECONDS` and `SPLITBRAIN_FUZZ_SEED` to try others for longer.
 //!
-//! Whatever the bytes: nothing panics; memory stays within what the length of the file allows; an error names the file
-//! and, unless that could not be read, a line; and of what is read, algorithms agree, linearizations hold, and what is
-//! written is read back.
+//! For any input: nothing panics, memory use is bounded by the file's length, and an error names the file and, unless
+//! that could not be read, a line. For a parsed history, the algorithms agree, linearizations are valid, and exports
+//! can be read back.
 
 mod endless;
 mod memory;

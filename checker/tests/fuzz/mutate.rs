@@ -4,7 +4,7 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
-/// A mutant is no longer than this, so that one that is doubled again and again stays fast.
+/// The maximum length of a mutated input, so that repeated doubling remains fast.
 const MAX_BYTES: usize = 64 << 10;
 /// What the formats are made of, and what has been too much for parsers of others.
 const TOKENS: &[&str] = &[

@@ -24,7 +24,7 @@ struct Took {
     of_processor: f64,
 }
 
-/// Checks a file by each level, and tells the least that each program took.
+/// Checks a file at each level, and prints the best time of each program.
 pub(super) fn compare(awdit: &str, file: &str) -> Result<(), Box<dyn Error>> {
     let own = std::env::current_exe()?;
     for (theirs, ours) in LEVELS {

@@ -147,7 +147,7 @@ fn verdicts_on_long_histories_agree_with_exhaustive_search() {
             );
             let is_reported = exact.anomalies.iter().any(|anomaly| anomaly.breaks(*level));
             assert_eq!(is_reported, *standing == Standing::Broken, "{level} of {seed}");
-            // A sum tells less than the list.
+            // A sum carries less information than the list.
             assert!(
                 of_lists.standing(*level) == Some(Standing::Broken) || *standing == Standing::Held,
                 "{level} of {seed}"

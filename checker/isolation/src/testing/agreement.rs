@@ -1,4 +1,4 @@
-//! The levels against three other ways to judge them, and strict serializability against the search of the checker.
+//! Compares the level checks with three other algorithms, and strict serializability with the linearizability search.
 
 use splitbrain_checker::linearizable::Options as SearchOptions;
 use splitbrain_checker::model::{BuiltIn, decide_calls};

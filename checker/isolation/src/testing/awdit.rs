@@ -1,5 +1,5 @@
-//! The small histories with which AWDIT (Møldrup and Pavlogiannis, <https://github.com/lassemoldrup/AWDIT>) tests itself, written anew,
-//! with the verdicts that it expects.
+//! The small histories with which AWDIT (Møldrup and Pavlogiannis, <https://github.com/lassemoldrup/AWDIT>) tests
+//! itself, rewritten, with the verdicts that it expects.
 
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
@@ -13,7 +13,7 @@ const LEVELS: [&str; 3] = [
     "causal",
 ];
 
-/// Sessions, one a line; their transactions stand between bars, as `r0=1 w2=5`.
+/// One session per line. Its transactions, such as `r0=1 w2=5`, are separated by bars.
 fn calls(sessions: &[&str]) -> Calls {
     let mut calls = Vec::new();
     for (session, txns) in (0..).zip(sessions) {

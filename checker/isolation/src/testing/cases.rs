@@ -85,18 +85,18 @@ fn reported_versions_order_the_writes() {
         "read-uncommitted",
         "cyclic-versions",
     );
-    // Of a transaction's appends the last one tells its version.
+    // A transaction's version is that of its last append.
     expect(
         "[[:append :x 1 5]]\n[[:append :x 2 0] [:append :x 3 7]]\n[[:r :x [1 2 3]]]",
         "",
         "",
     );
-    // Only the read tells the version of a write that did not return.
+    // Only the read reports the version of a write that did not return.
     let late = |read: &str| format!("info 0-1 [[:w :x 1]]\n2-3 [[:w :x 2 8]]\n4-5 [[:r :x {read}]]");
     assert_eq!(found(&late("1 7"))[0], "strong-read-atomic");
     expect(&late("1 9"), "", "");
     assert!(check(&late("1")).unused.is_some());
-    // They tell writes of one value apart.
+    // Versions distinguish writes of the same value.
     let twice = |version: u8| format!("0-1 [[:w :x 1 7]]\n2-3 [[:w :x 1 8]]\n4-5 [[:r :x 1 {version}]]");
     assert_eq!(found(&twice(7))[0], "strong-read-atomic");
     assert_eq!(check(&twice(8)).strongest_held(), [crate::Level::STRICT]);
@@ -169,7 +169,7 @@ fn writes_that_interleave_are_g0() {
         [[:append :x 2] [:append :y 2]]
         [[:r :x [1 2]] [:r :y [2 1]]]";
     expect(crossed, "read-uncommitted", "G0");
-    // What nobody read comes after what somebody did.
+    // Unread appends are ordered after those that were read.
     let unread = "[[:append :x 1] [:append :y 1]]
         [[:append :x 2] [:append :y 2]]
         [[:append :x 3] [:append :y 3]]
@@ -265,7 +265,7 @@ fn a_single_anti_dependency_violates_snapshot_levels() {
     // Elle says the same of this, but a reader that saw a part of another transaction breaks weaker levels as well.
     let half = "[[:append :x 1] [:append :y 1]]\n [[:r :x [1]] [:r :y nil]]";
     expect(half, "monotonic-atomic-view", "non-monotonic-read G-single");
-    // Whoever saw a part shows that the whole took effect.
+    // A read of one part shows that the entire transaction took effect.
     let unknown = format!("info {half}");
     expect(&unknown, "monotonic-atomic-view", "non-monotonic-read G-single");
     let other_way = "[[:append :x 1] [:append :y 1]]\n [[:r :y nil] [:r :x [1]]]";

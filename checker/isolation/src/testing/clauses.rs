@@ -1,5 +1,6 @@
-//! The levels as clauses about who committed before whom, and a solver: whoever must be visible to a transaction committed before the
-//! writer whose value it read (Biswas and Enea, "On the complexity of checking transactional consistency", 2019).
+//! The levels as clauses about the commit order, and a solver: a writer that must be visible to a transaction committed
+//! before the writer whose value it read (Biswas and Enea, "On the complexity of checking transactional consistency",
+//! 2019).
 
 use splitbrain_checker::history::Outcome;
 

@@ -1,8 +1,9 @@
-//! The cases of Elle's own tests (<https://github.com/jepsen-io/elle>, `test/elle`: list-append, rw-register, core), written anew, with
-//! the verdict that it expects of each: the weakest levels that are broken. Where ours is another, the case says why.
+//! The cases of Elle's own tests (<https://github.com/jepsen-io/elle>, `test/elle`: list-append, rw-register, core),
+//! rewritten, with the verdict that it expects of each: the weakest violated levels. If our verdict differs, the case
+//! says why.
 //!
-//! What Elle calls consistent view is parallel snapshot isolation here. Some of its cases read what nobody wrote; these have a writer
-//! more.
+//! What Elle calls consistent view is parallel snapshot isolation here. Some of its cases read unwritten values; these
+//! have an additional writer.
 
 use super::cases::found;
 
@@ -14,8 +15,8 @@ struct Case(
     Option<(&'static str, &'static str)>,
 );
 
-/// `x+1` appends 1 to x, and `x[1,2]` reads that list; `x=1` writes 1 to the register x, and `x?1` reads it. What stands before these is
-/// as in [`super::cases`].
+/// `x+1` appends 1 to x, and `x[1,2]` reads that list; `x=1` writes 1 to the register x, and `x?1` reads it. Prefixes
+/// are as in [`super::cases`].
 fn lines(txns: &str) -> String {
     let word = |word: &str| match word.split_at_checked(1) {
         Some((key, rest)) if rest.starts_with(['+', '=', '?', '[']) => match rest.split_at(1) {

@@ -63,7 +63,7 @@ pub(crate) fn history(seed: u64, objects: Objects, max: usize) -> Vec<Txn> {
     txns
 }
 
-/// Puts something that anybody wrote, or nobody, into one of the reads, at any place.
+/// Inserts a written or unwritten value at a random position of one read.
 pub(super) fn garble(seed: u64, txns: &mut [Txn]) {
     let mut rng = Random(ChaCha8Rng::seed_from_u64(!seed));
     let mut all: Vec<&mut TestOp> = txns.iter_mut().flat_map(|txn| &mut txn.ops).collect();

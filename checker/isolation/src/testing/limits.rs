@@ -106,7 +106,7 @@ fn the_limit_that_was_reached_is_named() {
     }
 }
 
-/// Then nobody knows what they read.
+/// The results of their reads are unknown.
 #[test]
 fn reads_of_incomplete_transactions_are_ignored() {
     let mut calls = calls(&serial(10));

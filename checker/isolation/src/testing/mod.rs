@@ -1,4 +1,4 @@
-//! For tests: random small histories, and three other ways to judge them, each too simple to be wrong.
+//! For tests: random small histories, and three simple reference checkers.
 
 mod agreement;
 mod awdit;

@@ -1,4 +1,4 @@
-//! Quick proofs that registers keep a weak level, against the same transactions judged as calls.
+//! Compares the fast proofs of weak levels for registers with the check of the same transactions as calls.
 
 use std::fmt::Write;
 
@@ -93,7 +93,7 @@ fn weak_levels_are_proven_where_they_hold() {
     }
 }
 
-/// Longer than what the places of a small clock can tell.
+/// The sessions are too long for the entries of a small vector clock.
 #[test]
 fn long_sessions_are_causal_unless_a_read_is_non_monotonic() {
     const COUNT: i64 = 40_000;

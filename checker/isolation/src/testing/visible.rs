@@ -150,7 +150,7 @@ impl Run {
         if isolation != Isolation::Causal {
             (0..TXNS_MAX).for_each(|txn| visible[txn] |= self.conflicts[txn]);
         }
-        // Whoever sees a transaction sees what that saw; of a snapshot also all that committed before it.
+        // Visibility is transitive. A snapshot also includes everything that committed before a visible transaction.
         for _ in 0..TXNS_MAX {
             for txn in 0..TXNS_MAX {
                 let seen = visible[txn];
@@ -174,7 +174,7 @@ impl Run {
             .any(|writer| *writer != txn && visible >> writer & 1 == 1)
     }
 
-    /// Whether nobody wrote a key between a read and the write of it by the same transaction.
+    /// Whether no other transaction wrote a key between a transaction's read and write of it.
     fn loses_no_update(&self) -> bool {
         let is_kept = |txn: usize, key: usize, count: usize| {
             let later = &self.execution.writers[key][count..];

@@ -71,8 +71,8 @@ fn certificates_about_registers_are_accepted_unless_they_are_changed() {
         counts.count(&certificate);
         let impossible = |c: &&Counterexample| matches!(c.proof, Some(Proof::ImpossibleAnswer { .. }));
         if let Some(found) = verdict.counterexample().filter(|c| !impossible(c)) {
-            // The ops of a counterexample are a proof of their own, whether or not there is a shorter one. Of an
-            // impossible answer they lack the write, which the rules for parts would ask for.
+            // The ops of a counterexample are a proof too, whether or not there is a shorter one. For an impossible
+            // result they lack the write that the rules for sub-histories require.
             let part = as_part(found);
             let verified = verify_registers(&history, &part);
             assert_eq!(verified, Ok(()), "seed {seed}: {part:?}{}", show(&history));
@@ -129,8 +129,8 @@ fn forged_order(choices: &mut Choices, history: &History) -> Certificate {
     Certificate::Valid { linearizations }
 }
 
-/// An op without which the others of a counterexample show the violation as well. The only write of a value that is seen is
-/// none: what is left would show it, but as a value that nobody wrote.
+/// An op of a counterexample that is not needed to show the violation. The only write of an observed value does not
+/// count: without it, the rest would show a different violation, an unwritten value.
 fn redundant_op(history: &History, found: &Counterexample) -> Option<OpIndex> {
     let writes = |op: &Op| match op.action {
         Action::Write { value } => Some(value),
@@ -284,8 +284,8 @@ fn forged_part(choices: &mut Choices, linearizations: &[Linearization], calls: u
     }
 }
 
-/// The rules of the validator are what stands between a part and the whole, so it is held against brute force on parts
-/// that nobody found, but chance put together.
+/// The validator's rules justify the step from a sub-history to the full history, so they are compared with brute force
+/// on random sub-histories.
 #[test]
 fn no_part_of_a_linearizable_history_is_accepted() {
     let (mut wrong, mut right) = (0_u64, 0_u64);

@@ -27,8 +27,8 @@ fn goes_back(calls: &Calls, given: &[(u32, i64)]) -> bool {
     given.iter().any(is_wrong)
 }
 
-/// Whether two writes or two acquisitions of a lock had the same answer, the tokens went back, or a read
-/// returned less than an earlier write or read, or a holder repeated another's indeterminate write after it was observed.
+/// Whether two writes or two acquisitions of a lock had the same result, the tokens decreased, a read returned less
+/// than an earlier write or read, or a holder repeated another's indeterminate write after it was observed.
 fn is_no_lock(calls: &Calls, lock: &Datum) -> bool {
     let of = |f: &str| -> Vec<(u32, i64)> {
         let results = results(calls, f).into_iter();

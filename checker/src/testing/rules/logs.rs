@@ -1,5 +1,5 @@
-//! Logs with producers and consumers: a broker that keeps its word, one whose answers are spoiled, and the definitions, written down a
-//! second time without any index.
+//! Logs with producers and consumers: a correct broker, one with corrupted responses, and an independent implementation
+//! of the definitions without any index.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -90,7 +90,7 @@ impl Broker {
     }
 }
 
-/// Whoever is given both logs reads them from their beginning.
+/// A consumer that is assigned both logs reads them from the beginning.
 fn seeks(call: &Call) -> bool {
     &*call.f == "assign" && call.argument.elements().unwrap().len() == 2
 }
@@ -159,7 +159,7 @@ fn a_correct_broker_always_passes() {
     );
 }
 
-/// A message of a log, by its text, with the offset that a call told, if it did.
+/// A message of a log, identified by its text, with its offset if a call reported one.
 struct LoggedMessage<'a> {
     at: usize,
     call: &'a Call,
@@ -315,7 +315,7 @@ fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
     }
     let is_seen = |place: &LoggedMessage<'_>| polls.iter().any(|poll| is_same(poll, place));
     let mut passed: Vec<(i64, i64)> = Vec::new();
-    // The steps of each consumer in each log, until it is given others or ends without an answer.
+    // The steps of each consumer in each log, until it is reassigned or a call is indeterminate.
     for log in [0, 1] {
         let mut last: BTreeMap<&Datum, Option<i64>> = BTreeMap::new();
         for (at, call) in calls
@@ -370,7 +370,7 @@ fn kinds(calls: &Calls, marks: &Marks) -> BTreeSet<&'static str> {
     kinds
 }
 
-/// Kafka answers -1 where nobody waited for the offset.
+/// Kafka returns -1 if the producer did not wait for the offset.
 #[test]
 fn messages_with_unknown_offsets_do_not_share_one() {
     let send = |message: u32| {

@@ -21,8 +21,8 @@ use crate::model::{BuiltIn, RuleReport, RuleVerdict, Violation, check_rule};
 /// What a client asks for: the function and its argument.
 type Request = (&'static str, Datum);
 
-/// Several clients, one step of one of them at a time: an op is invoked, takes effect at one moment, and returns. Some fail and
-/// have no effect, some end without an answer, whether they had one or not; then the client goes on as another process.
+/// Interleaves the steps of several clients: an op is invoked, takes effect atomically, and returns. Some ops fail
+/// without effect. Others are indeterminate, with or without effect, and the client then continues as another process.
 pub(super) fn simulate(
     choices: &mut Choices,
     requested: usize,
@@ -117,7 +117,7 @@ fn run_rule(calls: &Calls, model: BuiltIn) -> RuleReport {
             .unwrap_or_else(|bad| panic!("{model}: {bad}: {calls:#?}"))
     };
     let report = run_rule(calls);
-    // Runs of these are judged while they go on.
+    // Runs of these models are checked while they are in progress.
     let is_checked_early = matches!(
         model,
         BuiltIn::OverdraftBank
@@ -145,7 +145,7 @@ fn violation(report: &RuleReport) -> Option<&Violation> {
     }
 }
 
-/// The ok answers to one function, by the positions of their calls.
+/// The results of the successful calls of one function, with the positions of the calls.
 fn results<'a>(calls: &'a Calls, f: &str) -> Vec<(u32, &'a Datum)> {
     let ok = (0..)
         .zip(&calls.calls)

@@ -62,7 +62,7 @@ fn elements(result: &Datum) -> Vec<i64> {
         .collect()
 }
 
-/// Whether a read has an element twice, or one that nobody may have added by the time it returned.
+/// Whether a read contains a duplicate, or an element that cannot have been added by the time it returned.
 fn is_impossible(calls: &Calls, (at, result): (u32, &Datum)) -> bool {
     let end = calls.calls[at as usize].completed_ns;
     let may_be_in = |element: i64| {

@@ -192,7 +192,7 @@ fn an_element_that_one_read_has_twice_is_missing_from_another() {
     assert!(report.counts.contains(&("missing", 1)), "{report:?}");
 }
 
-/// What additions of unknown outcome can make is told without a place for every total.
+/// The totals that indeterminate additions allow are computed without storing each of them.
 #[test]
 fn large_additions_take_little_memory() {
     let unknown: Vec<String> = (1..=12).map(|more| format!("{more}000000000000")).collect();
