@@ -5,8 +5,8 @@
 //! revision on, until it is compacted. [`Command`], [`Query`] and [`Answer`] travel through a protocol as opaque bytes. [`gateway`] is the JSON
 //! that etcd's clients speak, as text.
 //!
-//! Nothing here does I/O or reads a clock. A lease ends by a [`Command::End`] that somebody with a clock proposes, and that does
-//! nothing where the lease was renewed meanwhile.
+//! This crate does no I/O and reads no clock. A lease expires through a [`Command::End`] that a node with a clock
+//! proposes, and that has no effect if the lease was renewed meanwhile.
 
 pub mod gateway;
 mod mutants;

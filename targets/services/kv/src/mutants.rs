@@ -1,8 +1,8 @@
-//! Bugs planted into the store, each of a kind that only such a service can have.
+//! Mutants of the store, each with a bug that is specific to this kind of service.
 
 use splitbrain_consensus::{Planted, describe_mutants};
 
-/// A planted bug.
+/// A mutant: a deliberately injected bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
     /// A watch that finds several revisions leaves out the first.
@@ -17,7 +17,7 @@ pub enum Mutant {
     RangeMissesLast,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::WatchSkipsRevision,

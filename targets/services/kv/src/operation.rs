@@ -1,4 +1,4 @@
-//! What can be asked of the state machine, and what it answers.
+//! The state machine's commands, queries and responses.
 
 use std::cmp::Ordering;
 
@@ -10,7 +10,7 @@ use crate::store::{Change, KeyValue};
 /// A key or a value.
 pub(crate) type Bytes = Vec<u8>;
 
-/// What changes something. It goes through the protocol.
+/// An update, which the protocol replicates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// A put, a delete, or a transaction with one.
@@ -26,7 +26,8 @@ pub enum Command {
     KeepAlive(u64),
     /// Ends a lease, and deletes its keys.
     Revoke(u64),
-    /// The same, unless the lease was renewed after this version: of the node whose clock says that its time is over.
+    /// The same, unless the lease was renewed after this version. It is proposed by the node on whose clock the lease
+    /// has expired.
     End {
         /// The lease.
         id: u64,
@@ -37,7 +38,7 @@ pub enum Command {
     Compact(u64),
 }
 
-/// What only reads.
+/// A read-only request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
     /// A range, or a transaction of nothing else.
@@ -48,7 +49,7 @@ pub enum Query {
         key: Bytes,
         /// The key behind the last, as in [`Range::end`].
         end: Bytes,
-        /// The first revision; 0 asks for none, but for the present revision.
+        /// The first revision. With 0, only the current revision is returned, without changes.
         from: u64,
     },
     /// All leases.
@@ -103,11 +104,11 @@ pub struct Range {
     pub revision: u64,
     /// By what they are sorted, and whether the greatest is first.
     pub order: (Order, bool),
-    /// Whether the answer may be old.
+    /// Whether the result may be stale.
     pub serializable: bool,
     /// Whether values are left out.
     pub keys_only: bool,
-    /// Whether only the number of keys is asked for.
+    /// Whether only the number of keys is requested.
     pub count_only: bool,
 }
 
@@ -132,7 +133,7 @@ pub enum Order {
 pub struct Put {
     /// The key.
     pub key: Bytes,
-    /// What it holds from now on.
+    /// The new value.
     pub value: Bytes,
     /// The lease that the key goes with; 0 for none.
     pub lease: u64,
@@ -154,11 +155,11 @@ pub struct Delete {
 /// Does `success` if all of `compare` holds, else `failure`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Txn {
-    /// What must hold.
+    /// The conditions.
     pub compare: Vec<Compare>,
-    /// What is done then.
+    /// The operations to execute if all conditions hold.
     pub success: Vec<Op>,
-    /// What is done otherwise.
+    /// The operations to execute otherwise.
     pub failure: Vec<Op>,
 }
 
@@ -169,13 +170,14 @@ pub struct Compare {
     pub key: Bytes,
     /// The key behind the last, as in [`Range::end`].
     pub end: Bytes,
-    /// What is compared.
+    /// The field to compare.
     pub field: Field,
     /// How it must compare.
     pub condition: Condition,
 }
 
-/// What of a key is compared, with what. Of a key that is not there all numbers are 0, and its value compares to nothing.
+/// The field of a key to compare, with the operand. For a missing key, all numbers are 0, and every comparison of its
+/// value fails.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Field {
     /// How often it was put since it was created.
@@ -190,7 +192,7 @@ pub enum Field {
     Value(Bytes),
 }
 
-/// How two things must compare.
+/// A comparison operator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
     /// They are the same.
@@ -215,44 +217,44 @@ impl Condition {
     }
 }
 
-/// What a command or query came to.
+/// The response to a command or query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
     /// The revision of the store when it was done.
     pub revision: u64,
-    /// What it brought.
+    /// The result.
     pub told: Result<Told, Refused>,
 }
 
-/// What an operation brought.
+/// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Told {
-    /// Of a range.
+    /// The result of a range.
     Range(Found),
-    /// Of a put: what the key held, where that was asked for.
+    /// The result of a put: the previous value, if it was requested.
     Put(Option<(Bytes, KeyValue)>),
-    /// Of a delete.
+    /// The result of a delete.
     Delete {
         /// How many keys are gone.
         deleted: u64,
-        /// What they held, where that was asked for.
+        /// Their previous values, if they were requested.
         previous: Vec<(Bytes, KeyValue)>,
     },
-    /// Of a transaction.
+    /// The result of a transaction.
     Txn {
         /// Whether all that it compares held.
         succeeded: bool,
-        /// What each operation brought.
+        /// The result of each operation.
         told: Vec<Told>,
     },
-    /// Of a lease that was granted.
+    /// A lease was granted.
     Granted {
         /// Its id.
         id: u64,
         /// Its time to live, seconds.
         ttl_s: u64,
     },
-    /// Of a lease that was to be renewed.
+    /// The result of a lease renewal.
     Renewed {
         /// Its id.
         id: u64,
@@ -261,9 +263,9 @@ pub enum Told {
     },
     /// The ids of all leases.
     Leases(Vec<u64>),
-    /// Changes by their revisions, ascending, each revision whole. Not all need be told at once.
+    /// Changes in ascending order of revision. Later changes may be omitted, but a revision is never split.
     Changes {
-        /// What changed.
+        /// The changes.
         changes: Vec<(u64, Change)>,
         /// The revision from which on nothing was looked at.
         next: u64,
@@ -275,7 +277,7 @@ pub enum Told {
 /// Keys that were found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Found {
-    /// The keys with what they hold, sorted as asked.
+    /// The keys and their values, in the requested order.
     pub kvs: Vec<(Bytes, KeyValue)>,
     /// How many there are, whatever the limit.
     pub count: u64,
@@ -287,7 +289,7 @@ pub enum Refused {
     /// The revision was compacted.
     #[error("the revision {asked} has been compacted: the oldest remaining one is {oldest}")]
     Compacted {
-        /// Which was asked for.
+        /// The requested revision.
         asked: u64,
         /// The oldest that is left.
         oldest: u64,
@@ -295,7 +297,7 @@ pub enum Refused {
     /// There is no such revision yet.
     #[error("the revision {asked} is in the future: the current one is {present}")]
     Future {
-        /// Which was asked for.
+        /// The requested revision.
         asked: u64,
         /// The present one.
         present: u64,
@@ -309,7 +311,7 @@ pub enum Refused {
     /// One transaction would change a key twice.
     #[error("a transaction may change each key once, and this one would change {0:?} twice")]
     DuplicateKey(String),
-    /// What should only read would write.
+    /// A read-only request contains a write.
     #[error("this writes, and was sent as a read")]
     NotARead,
     /// It cannot be decoded.
@@ -317,7 +319,7 @@ pub enum Refused {
     Malformed,
 }
 
-/// What travels through a protocol as bytes.
+/// Implements the encoding of a type that the protocol carries as bytes.
 macro_rules! travels {
     ($($what:ty),*) => {$(
         impl $what {

@@ -10,7 +10,7 @@ use crate::operation::{Answer, Bytes, Command, Op, Put, Query, Refused, Told};
 use crate::store::{Change, Store};
 use crate::txn::{Decided, check_keys, deletes};
 
-/// How many changes are told at once.
+/// The maximum number of changes in one response.
 const CHANGES_MAX: usize = 1000;
 
 /// Keys, revisions and leases. Replicas that applied the same commands at the same versions are equal.
@@ -18,7 +18,7 @@ const CHANGES_MAX: usize = 1000;
 pub struct Kv {
     store: Store,
     leases: BTreeMap<u64, Lease>,
-    /// Of the node, and no part of what is replicated.
+    /// Local to the node, and not replicated.
     #[serde(skip)]
     mutant: Option<Mutant>,
 }
@@ -32,7 +32,7 @@ struct Lease {
 }
 
 impl Kv {
-    /// An empty store with a planted bug, if there is one.
+    /// An empty store with an optional mutant.
     #[must_use]
     pub fn with(mutant: Option<Mutant>) -> Self {
         Self {
@@ -47,7 +47,7 @@ impl Kv {
         leases.map(|(id, lease)| (*id, lease.renewed, lease.ttl_s))
     }
 
-    /// Carries a command out: what [`StateMachine::apply`] does to an encoded one.
+    /// Executes a command, as [`StateMachine::apply`] does for an encoded one.
     pub fn execute(&mut self, version: Version, command: &Command) -> Answer {
         let output = match command {
             Command::Do(op) => self.write(op),
@@ -70,7 +70,7 @@ impl Kv {
         self.respond(output)
     }
 
-    /// Answers a query: what [`StateMachine::query`] does to an encoded one.
+    /// Executes a query, as [`StateMachine::query`] does for an encoded one.
     #[must_use]
     pub fn look(&self, query: &Query) -> Answer {
         let output = match query {
@@ -138,7 +138,8 @@ impl Kv {
         Ok(output)
     }
 
-    /// An id that nobody asked for is the version of the command, which no other lease has unless somebody asked for it.
+    /// If no id is requested, the command's version is used. No other lease has that id, unless a client requested it
+    /// explicitly.
     fn grant(&mut self, version: Version, id: u64, ttl_s: u64) -> Result<Told, Refused> {
         let id = match id {
             0 => version.0,
@@ -162,7 +163,7 @@ impl Kv {
         self.write(&deletes(lease.keys)).map(|_| Told::Done)
     }
 
-    /// What a watch is told of these changes.
+    /// The changes that are reported to a watch.
     fn seen_by_watch(&self, mut changes: Vec<(u64, Change)>) -> Vec<(u64, Change)> {
         if self.mutant == Some(Mutant::WatchSkipsRevision)
             && let (Some((first, _)), Some((last, _))) = (changes.first(), changes.last())

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::operation::{Bytes, Found, Order, Range, Refused};
 
-/// What a key holds.
+/// A key's value and metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyValue {
     /// The value.
@@ -22,12 +22,12 @@ pub struct KeyValue {
     pub lease: u64,
 }
 
-/// What became of a key.
+/// A change of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     /// The key.
     pub key: Bytes,
-    /// What it holds since; `None` where it was deleted.
+    /// The new value, or `None` if the key was deleted.
     pub now: Option<KeyValue>,
 }
 
@@ -81,7 +81,7 @@ impl Store {
         self.revision
     }
 
-    /// What the key held at a revision.
+    /// The key's value at a revision.
     fn at(&self, places: &[Place], revision: u64) -> Option<&KeyValue> {
         let until = places.partition_point(|(of, _)| *of <= revision);
         self.changes[places[..until].last()?].now.as_ref()
@@ -99,7 +99,7 @@ impl Store {
         keys.filter_map(move |(key, places)| Some((key, self.at(places, revision)?)))
     }
 
-    /// What the key holds now.
+    /// The key's current value.
     pub(crate) fn get(&self, key: &[u8]) -> Option<&KeyValue> {
         self.at(self.keys.get(key)?, u64::MAX)
     }
@@ -196,7 +196,7 @@ impl Store {
         let changes = &mut self.changes;
         self.keys.retain(|_, places| {
             let old = places.partition_point(|(of, _)| *of <= until);
-            // What the key holds at that revision can still be read.
+            // The key's value at that revision remains readable.
             let is_held = old > 0 && changes[&places[old - 1]].now.is_some();
             for place in places.drain(..old - usize::from(is_held)) {
                 changes.remove(&place);

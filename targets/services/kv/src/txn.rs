@@ -31,7 +31,7 @@ impl<'a> Decided<'a> {
         }
     }
 
-    /// Whether it can be carried out whole. Afterwards nothing of it can fail.
+    /// Checks that the entire operation can be executed. After that, no part of it can fail.
     pub(crate) fn check(&self, store: &Store, has_lease: &impl Fn(u64) -> bool) -> Result<(), Refused> {
         match self {
             Self::Range(range) => store.check(range.revision),
@@ -41,7 +41,7 @@ impl<'a> Decided<'a> {
         }
     }
 
-    /// Carries out what only reads.
+    /// Executes a read-only operation.
     pub(crate) fn read(&self, store: &Store) -> Result<Told, Refused> {
         match self {
             Self::Range(range) => store.range(range).map(Told::Range),
@@ -53,7 +53,7 @@ impl<'a> Decided<'a> {
         }
     }
 
-    /// Carries out what was [checked](Self::check). `changed` is told of each key with the leases that it had and has.
+    /// Executes a [checked](Self::check) operation. Calls `changed` for each key, with its old and new lease.
     pub(crate) fn write(
         &self,
         writing: &mut Writing<'_>,
@@ -115,7 +115,7 @@ fn holds(store: &Store, compare: &Compare, revision: u64) -> bool {
     })
 }
 
-/// What a list of operations changes.
+/// The keys that a list of operations changes.
 #[derive(Default)]
 struct Touched<'a> {
     puts: BTreeSet<&'a [u8]>,
@@ -171,7 +171,8 @@ impl<'a> Touched<'a> {
     }
 }
 
-/// Whether the operation changes each key once at most, whatever its conditions come to: a revision tells one thing of a key.
+/// Checks that the operation changes each key at most once in every branch, because a revision holds one change per
+/// key.
 pub(crate) fn check_keys(op: &Op) -> Result<(), Refused> {
     Touched::by(op).map(drop)
 }

@@ -1,12 +1,12 @@
-//! What a command or a query concerns: the registers and objects that it names, each as a number. Two that have none in common can
-//! change places, and neither notices.
+//! The registers and objects that a command or query accesses, each as a number. Two requests with disjoint sets
+//! commute.
 
 use splitbrain_consensus::sim::invariants::digest;
 
 use crate::objects::Step;
 use crate::operation::{Command, Query};
 
-/// What an encoded command concerns. One that cannot be decoded changes nothing, and concerns nothing.
+/// The objects that an encoded command accesses. An undecodable command has no effect, and accesses none.
 #[must_use]
 pub fn command_concerns(command: &[u8]) -> Vec<u64> {
     match Command::decode(command) {
@@ -16,7 +16,7 @@ pub fn command_concerns(command: &[u8]) -> Vec<u64> {
     }
 }
 
-/// What an encoded query concerns.
+/// The objects that an encoded query accesses.
 #[must_use]
 pub fn query_concerns(query: &[u8]) -> Vec<u64> {
     match Query::decode(query) {

@@ -1,5 +1,5 @@
-//! The requests of workloads beyond registers, in the words that Maelstrom has for them, as steps on objects; and what the
-//! steps bring, as answers in the same words.
+//! Translates Maelstrom-format requests of workloads other than registers to steps on objects, and the steps' results
+//! to responses in the same format.
 //!
 //! | workload | requests |
 //! |---|---|
@@ -15,34 +15,34 @@
 //! | `lock` | `acquire` the lock `key` for `lease_ms`, which answers a `token`; `release` the `token` |
 //! | `watch` | `put` a `value` under a `key`, which answers a `revision`; `watch` all changes `from` a revision on |
 //!
-//! Several workloads have a `read` that looks alike. A field `workload`, which Maelstrom does not have, tells which is meant.
+//! Several workloads have an identical `read`. The field `workload`, which Maelstrom does not have, distinguishes them.
 
 use serde_json::{Map, Value, json};
 
 use crate::objects::{Content, Kind, Object, Step};
 use crate::wire::ErrorCode;
 
-/// A request as steps, and the form of its answer.
+/// A request as steps, and the format of its response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Asked {
-    /// What to do. Nothing, where the answer does not depend on any object.
+    /// The steps to execute. Empty if the response does not depend on any object.
     pub steps: Vec<Step>,
-    /// How to answer.
+    /// The format of the response.
     pub form: Form,
 }
 
-/// How what steps brought is told.
+/// The format in which the results of steps are returned.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Form {
-    /// By this answer, whatever they brought.
+    /// This fixed response, regardless of the results.
     Just(Map<String, Value>),
-    /// As the field of an answer of this type.
+    /// A field in a response of this type.
     Field(&'static str, &'static str),
     /// The same, where nothing is an empty list.
     List(&'static str, &'static str),
     /// The same, where nothing is 0.
     Number(&'static str, &'static str),
-    /// As the steps of a transaction, which asked so.
+    /// The micro-operations of a transaction, given as they were requested.
     Txn(Vec<Value>),
     /// As messages of these logs from these offsets on.
     Messages(Vec<(String, u64)>),
@@ -53,7 +53,7 @@ pub enum Form {
 /// Why a request cannot be served: a code and a sentence.
 pub type Unservable = (ErrorCode, String);
 
-/// What a request asks for, of which these are the fields.
+/// Parses the fields of a request.
 ///
 /// # Errors
 /// If no workload has such requests (10), or a field is missing or of a wrong kind (12).
@@ -272,7 +272,7 @@ fn accounts(body: &Map<String, Value>) -> Result<Asked, Unservable> {
 }
 
 impl Form {
-    /// The answer, out of what the steps brought.
+    /// Builds the response from the results of the steps.
     #[must_use]
     pub fn answer(&self, results: Vec<Content>) -> Map<String, Value> {
         let mut each = results.into_iter();
@@ -337,7 +337,7 @@ mod tests {
     use crate::{Answer, Command, Query, Registers};
     use splitbrain_consensus::Version;
 
-    /// What the state machine answers to these requests, one after the other.
+    /// The state machine's responses to these requests, executed in order.
     fn responses(requests: &[Value]) -> Vec<Value> {
         let mut state = Registers::new();
         let responses = (1..).map(Version).zip(requests).map(|(version, request)| {

@@ -1,6 +1,7 @@
-//! When a lease has ended. The replicated state knows no time: it holds the token of whoever has the lock, and gives the lock to
-//! another only who names that token as ended. Each node tells that by its own clock, from when it first saw the token; so a lease
-//! never ends early, unless a clock runs fast. What a lock must protect has to ask for its token all the same.
+//! Lease expiry. The replicated state has no clock. It stores the holder's token, and reassigns the lock only to a
+//! command that names that token as expired. Each node times the lease with its own clock, from when it first saw the
+//! token, so a lease never expires early unless a clock runs fast. A resource that the lock protects must still check
+//! the fencing token.
 
 use std::collections::BTreeMap;
 
@@ -8,15 +9,15 @@ use splitbrain_consensus::Time;
 
 use crate::objects::{Object, Step};
 
-/// The locks that were asked for at a node: who held each, and since when by the node's clock.
+/// The locks that were requested at a node, each with its holder and the local time at which that was first seen.
 #[derive(Clone, Debug, Default)]
 pub struct Leases {
     seen: BTreeMap<Object, (i64, Time)>,
 }
 
 impl Leases {
-    /// Completes what a client asks for: where it would acquire a lock whose lease has ended by now, it says so. `holder` tells which
-    /// token holds a lock and for how many milliseconds, as far as the node knows.
+    /// Completes a client's command: if it acquires a lock whose lease has expired, that is recorded in the command.
+    /// `holder` returns the token that holds a lock and its lease in milliseconds, as far as the node knows.
     pub fn complete(
         &mut self,
         steps: &mut [Step],

@@ -1,9 +1,9 @@
 //! The replicated state machine that the bundled systems serve, and the protocol that its clients speak.
 //!
-//! [`Registers`] is the state machine: integer keys that hold integer values, each with the version of its write, and beside
-//! them the [objects] of other workloads, which are asked for in other [forms].
-//! [`Command`], [`Query`] and [`Answer`] are what travels through a protocol core as opaque bytes. [`wire`] is the
-//! newline-delimited JSON that clients speak with a node; both ends use it.
+//! [`Registers`] is the state machine. It has integer keys with integer values, each with the version of its write, and
+//! the [objects] of other workloads, whose requests have other [forms]. A protocol core carries [`Command`], [`Query`]
+//! and [`Answer`] as opaque bytes. [`wire`] is the newline-delimited JSON protocol between clients and nodes, and both
+//! ends use it.
 //!
 //! Nothing here does I/O, and nothing knows which protocol orders the commands.
 

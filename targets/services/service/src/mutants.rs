@@ -1,5 +1,5 @@
-//! Bugs planted into the objects: each breaks the promise of one workload, and is seen by hardly any other. They stand beside the
-//! clean code and change what it is asked or answers, so that [`Objects`] knows nothing of them.
+//! Mutants of the objects. Each violates the guarantee of one workload, and rarely affects another. They wrap the
+//! correct code and alter its requests or results, so [`Objects`] does not depend on them.
 
 use std::str::FromStr;
 
@@ -7,16 +7,16 @@ use splitbrain_consensus::{Planted, UnknownMutant, Version};
 
 use crate::objects::{Content, Kind, Object, Objects, Refused, Step};
 
-/// A planted bug.
+/// A mutant: a deliberately injected bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
     /// Two elements of a set with the same hash are taken for one.
     SetByHash,
     /// An addition to a counter that equals the one before is taken for its repetition.
     CounterDropsEqual,
-    /// A message's sender is told the offset after it.
+    /// A send returns the offset after its message.
     OffsetAfterMessage,
-    /// A dequeue answers the last element, and removes the first.
+    /// A dequeue returns the last element, and removes the first.
     DequeueRemovesAnother,
     /// A transaction that writes does not see the last element of the lists that it reads.
     TxnMissesLast,
@@ -24,17 +24,17 @@ pub enum Mutant {
     GreatestWriteWins,
     /// The receiver of a transfer gets his money with the next command.
     TransferInHalves,
-    /// The tokens of a lock begin anew whenever it was free.
+    /// A lock's tokens restart whenever it was free.
     TokensBeginAnew,
-    /// Whoever asks for a lock gets it.
+    /// Every acquire succeeds.
     LockForAll,
-    /// A watch begins after the first change that it should tell.
+    /// A watch skips the first change that it should report.
     WatchBeginsLate,
     /// Ids are kept in ten bits.
     IdsInTenBits,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::SetByHash,
@@ -114,7 +114,7 @@ impl Mutant {
         &MUTANTS[self as usize]
     }
 
-    /// Carries steps out as [`Objects::execute`] does, but for the bug.
+    /// Executes steps like [`Objects::execute`], but with the bug.
     pub(crate) fn execute(
         self,
         objects: &mut Objects,
@@ -173,7 +173,7 @@ impl Mutant {
             }
             (Self::TransferInHalves, [Step::Add(from, less), Step::Add(to, more)]) => {
                 let mut steps = vec![Step::Add(from.clone(), *less)];
-                // Who waits for money, and for how much.
+                // The account that is waiting for money, and the amount.
                 let (who, amount) = (beside(from, "who"), beside(from, "amount"));
                 if let (Some(Content::Number(receiver)), Some(Content::Number(due))) =
                     (objects.get(&who), objects.get(&amount))
@@ -221,7 +221,7 @@ impl Mutant {
         }
     }
 
-    /// Answers steps that only read as [`Objects::answer`] does, but for the bug.
+    /// Executes read-only steps like [`Objects::answer`], but with the bug.
     pub(crate) fn answer(self, objects: &Objects, steps: &[Step]) -> Result<Vec<Content>, Refused> {
         match (self, steps) {
             (Self::WatchBeginsLate, [Step::ReadFrom(all, 1..)]) if all.kind == Kind::Changes => {
@@ -276,7 +276,7 @@ mod tests {
         assert!("no-such-bug".parse::<Mutant>().is_err());
     }
 
-    /// The answers to the same requests, with a bug or without.
+    /// The responses to the requests, with an optional mutant.
     fn responses(mutant: Option<Mutant>, requests: &[Value]) -> Vec<Value> {
         let mut state = Registers::with(mutant);
         let responses = (1..).map(Version).zip(requests).map(|(version, request)| {

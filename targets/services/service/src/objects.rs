@@ -1,5 +1,5 @@
-//! What workloads beyond registers act on: lists, sets, counters, logs, queues, accounts, locks and watched keys. A request is a
-//! transaction of steps, which take effect together or not at all.
+//! The objects of workloads other than registers: lists, sets, counters, logs, queues, accounts, locks and watched
+//! keys. A request is a transaction of steps, which take effect atomically.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub struct Object {
     pub key: String,
 }
 
-/// What an object is for.
+/// The type of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Kind {
     /// A register or a list, as transactions use it.
@@ -44,30 +44,32 @@ pub enum Kind {
 /// One step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
-    /// What is there?
+    /// Read the object.
     Read(Object),
     /// The elements of a list from this place on, not all of them if there are many.
     ReadFrom(Object, u64),
     /// Store an integer.
     Write(Object, i64),
-    /// Put an element at the end of a list. Answers how many were there before.
+    /// Append an element to a list. Returns the previous length.
     Append(Object, i64),
-    /// Remove the first element of a list, and answer it.
+    /// Remove and return the first element of a list.
     Take(Object),
-    /// Add to a number, and answer what it is now.
+    /// Add to a number, and return the new value.
     Add(Object, i64),
-    /// Take a lock that is free, or that the token held whose lease has ended. Answers the new token, which is greater than all before.
+    /// Acquire a lock that is free, or is held by a token whose lease has expired. Returns the new token, which is
+    /// greater than all earlier ones.
     Acquire {
         /// The lock.
         lock: Object,
-        /// How long nobody else shall get it, in milliseconds.
+        /// The lease duration in milliseconds.
         lease_ms: u64,
-        /// The token whose lease has ended, as far as the node knows that was asked: see [`Leases`](crate::Leases).
+        /// The token whose lease has expired, according to the node that received the request. See
+        /// [`Leases`](crate::Leases).
         ended: Option<i64>,
     },
     /// Give back a lock that this token holds.
     Release(Object, i64),
-    /// Store an integer under a watched key. Answers the version of the change.
+    /// Store an integer under a watched key. Returns the version of the change.
     Put(Object, i64, i64),
 }
 
@@ -75,7 +77,7 @@ pub enum Step {
 pub type Change = (u64, i64, i64);
 
 impl Step {
-    /// What it acts on.
+    /// The object that the step accesses.
     #[must_use]
     pub fn object(&self) -> &Object {
         match self {
@@ -98,10 +100,10 @@ impl Step {
     }
 }
 
-/// What an object holds, and what a step answers.
+/// The value of an object, or the result of a step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Content {
-    /// Nothing was ever put there; or there is nothing to say.
+    /// The object was never written, or the step has no result.
     Nothing,
     /// An integer.
     Number(i64),
@@ -135,7 +137,7 @@ pub enum Refused {
     NotHeld,
 }
 
-/// How a step is undone.
+/// The information needed to roll back a step.
 enum Undo {
     Restore(Object, Option<Content>),
     Shorten(Object),
@@ -143,7 +145,7 @@ enum Undo {
 }
 
 impl Objects {
-    /// Carries all steps out at this version, each on what those before it left, or none of them.
+    /// Executes the steps atomically and in order, at this version.
     ///
     /// # Errors
     /// Why none.
@@ -159,7 +161,7 @@ impl Objects {
         results
     }
 
-    /// Answers steps that only read.
+    /// Executes read-only steps.
     ///
     /// # Errors
     /// If an object is not what a step takes it for, or a step would change something.
@@ -167,7 +169,8 @@ impl Objects {
         steps.iter().map(|step| self.read(step)).collect()
     }
 
-    /// What the objects of these steps hold, in a number each: enough to tell in which order steps came that change one object.
+    /// One number for the value of each object of these steps. It suffices to detect a different order of updates to
+    /// one object.
     pub(crate) fn summary(&self, steps: &[Step]) -> Vec<u64> {
         let held = steps.iter().map(|step| match self.0.get(step.object()) {
             None | Some(Content::Nothing) => 0,
@@ -180,7 +183,7 @@ impl Objects {
         held.collect()
     }
 
-    /// What an object holds.
+    /// The value of an object.
     pub(crate) fn get(&self, object: &Object) -> Option<&Content> {
         self.0.get(object)
     }

@@ -1,4 +1,4 @@
-//! What can be asked of the registers and what they answer, and the encoding of both inside the replicated log.
+//! The commands, queries and responses of the registers, and their encoding in the replicated log.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -32,7 +32,7 @@ pub enum Command {
 /// A question, which changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
-    /// What does the register hold?
+    /// Read a register.
     Read {
         /// Which register.
         key: u64,
@@ -41,12 +41,12 @@ pub enum Query {
     Steps(Vec<Step>),
 }
 
-/// What a replica answers to a command or a query.
+/// A replica's response to a command or query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     /// The register as it is: `None` at version 0 where it was never written.
     Value {
-        /// What it holds.
+        /// Its value.
         value: Option<i64>,
         /// The version of the write that put it there.
         version: Version,
@@ -63,7 +63,7 @@ pub enum Answer {
     },
     /// The register held something else; nothing changed.
     Mismatch {
-        /// What it held.
+        /// The value that was found.
         found: i64,
         /// The version of the write that put it there.
         version: Version,
@@ -72,7 +72,7 @@ pub enum Answer {
     Missing,
     /// The command or query could not be decoded; nothing changed.
     Malformed,
-    /// What each step brought.
+    /// The result of each step.
     Steps(Vec<Content>),
     /// None of the steps had an effect.
     Refused(Refused),

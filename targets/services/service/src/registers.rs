@@ -15,9 +15,9 @@ use crate::operation::{Answer, Command, Query, decode};
 pub struct Registers {
     cells: BTreeMap<u64, Cell>,
     objects: Objects,
-    /// Of every write so far, in its order.
+    /// The digest of all writes so far, in order.
     digest: u64,
-    /// Of the node, and no part of what is replicated.
+    /// Local to the node, and not replicated.
     #[serde(skip)]
     mutant: Option<Mutant>,
     /// Whether writes of different keys may come in any order; no part of what is replicated either.
@@ -39,7 +39,7 @@ impl Registers {
         Self::default()
     }
 
-    /// The same with a planted bug, if there is one.
+    /// The same with an optional mutant.
     #[must_use]
     pub fn with(mutant: Option<Mutant>) -> Self {
         Self {
@@ -48,8 +48,8 @@ impl Registers {
         }
     }
 
-    /// The same for a protocol that does not keep the order of writes of different keys. The [digest](Self::digest) then tells only
-    /// in which order those of each key came.
+    /// The same for a protocol that may reorder writes of different keys. The [digest](Self::digest) then depends only
+    /// on the order of each key's writes.
     #[must_use]
     pub fn overtaken(self, overtaken: bool) -> Self {
         Self { overtaken, ..self }
@@ -64,9 +64,9 @@ impl Registers {
         }
     }
 
-    /// A digest of every write so far: two replicas that took the same writes at the same versions, in the same order, have
-    /// the same one. What was overwritten since counts as well, so replicas that once differed never look alike again. Where
-    /// writes may be [overtaken](Self::overtaken), those of different keys may have come in any order.
+    /// A digest of all writes so far. Two replicas have the same digest if they applied the same writes at the same
+    /// versions, in the same order. Overwritten values count too, so replicas that have diverged never match again. If
+    /// writes may be [overtaken](Self::overtaken), the order of writes to different keys is ignored.
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.digest
@@ -118,10 +118,10 @@ impl Registers {
         self.note(words, replaced.into_iter().collect());
     }
 
-    /// Adds a write to the digest. Each step is a bijection of what was before: different digests stay different under equal writes.
+    /// Adds a write to the digest. Each step is a bijection, so different digests remain different under equal writes.
     ///
-    /// Where writes may be overtaken, the digest is a sum, which has no order. What the write found `before` it then tells the order
-    /// of those of one key.
+    /// If writes may be overtaken, the digest is a commutative sum. `before`, the state that the write found, then
+    /// captures the order of one key's writes.
     fn note(&mut self, words: impl IntoIterator<Item = u64>, before: Vec<u64>) {
         if self.overtaken {
             self.digest = self.digest.wrapping_add(mix(mix(0, words), before));
@@ -130,7 +130,7 @@ impl Registers {
         }
     }
 
-    /// Answers a decoded query: what [`StateMachine::query`] does to an encoded one.
+    /// Executes a decoded query, as [`StateMachine::query`] does for an encoded one.
     #[must_use]
     pub fn answer(&self, query: Query) -> Answer {
         let key = match query {
@@ -325,7 +325,7 @@ mod tests {
             prop_assert_eq!(original.digest(), restored.digest());
         }
 
-        /// Where writes may be overtaken, only the order of those of one key shows.
+        /// If writes may be overtaken, only the order of each key's writes affects the digest.
         #[test]
         fn the_per_key_order_reveals_reordered_writes(writes in prop::collection::vec((0..4u64, 0..5i64), 2..40), at: prop::sample::Index) {
             let command = |(key, value): (u64, i64)| match key {
@@ -347,7 +347,7 @@ mod tests {
             prop_assert_eq!(digests[0] != digests[1], is_one_key);
         }
 
-        /// One write that a replica lacks, or has in another order, shows for ever.
+        /// One missing or reordered write changes the digest permanently.
         #[test]
         fn diverged_replicas_never_have_equal_digests_again(writes in prop::collection::vec((0..4u64, 0..5i64), 2..40), at: prop::sample::Index, swaps: bool) {
             let original: Vec<(Version, (u64, i64))> = (1..).map(Version).zip(writes).collect();

@@ -1,11 +1,12 @@
-//! The last changes, from which watches are told. They are a part of the state, so that no watch misses one that came with a snapshot.
+//! The recent changes, which trigger watches. They are part of the state, so that no watch misses a change that arrived
+//! in a snapshot.
 
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::Version;
 
-/// How many changes are kept. Whoever watches and is further behind is told that it lost touch.
+/// The number of changes that are kept. A watcher that falls further behind is disconnected.
 const KEPT_MAX: usize = 10_000;
 
 /// A change of one node.
@@ -13,11 +14,11 @@ const KEPT_MAX: usize = 10_000;
 pub struct Change {
     /// Which.
     pub path: String,
-    /// What happened to it.
+    /// The type of change.
     pub what: What,
 }
 
-/// What happened to a node.
+/// The type of a change to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum What {
     /// It was made.
@@ -53,7 +54,7 @@ impl Changes {
         }
     }
 
-    /// What came after a version; `None` where some of it is forgotten.
+    /// The changes after a version, or `None` if some of them were discarded.
     pub(crate) fn since(&self, version: Version) -> Option<Vec<(Version, Change)>> {
         let from = self.kept.partition_point(|(of, _)| *of <= version);
         (version >= self.forgotten).then(|| self.kept.range(from..).cloned().collect())

@@ -1,11 +1,12 @@
 //! ZooKeeper's tree of nodes, as a state machine that any protocol can replicate.
 //!
-//! [`Znodes`] is the state machine: persistent, ephemeral and sequential nodes with their versions, several steps that happen together or
-//! not at all, and the sessions that ephemeral nodes end with. [`Command`], [`Query`] and [`Answer`] travel through a protocol as opaque
-//! bytes. [`wire`] is the binary protocol of ZooKeeper's clients, and [`Watches`] tells what a client that watches nodes is told of.
+//! [`Znodes`] is the state machine: persistent, ephemeral and sequential nodes with their versions, atomic multi-step
+//! operations, and the sessions that own ephemeral nodes. A protocol carries [`Command`], [`Query`] and [`Answer`] as
+//! opaque bytes. [`wire`] is ZooKeeper's binary client protocol, and [`Watches`] computes the events for a client's
+//! watches.
 //!
-//! Nothing here does I/O or reads a clock. A session ends by a [`Command::Expire`] that somebody with a clock proposes, and that does nothing
-//! where the session was heard of meanwhile.
+//! This crate does no I/O and reads no clock. A session expires through a [`Command::Expire`] that a node with a clock
+//! proposes, and that has no effect if the session was active meanwhile.
 
 mod changes;
 mod mutants;

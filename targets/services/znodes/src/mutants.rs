@@ -1,25 +1,25 @@
-//! Bugs planted into the tree, each of a kind that only such a service can have.
+//! Mutants of the tree, each with a bug that is specific to this kind of service.
 
 use splitbrain_consensus::{Planted, describe_mutants};
 
-/// A planted bug.
+/// A mutant: a deliberately injected bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
     /// The number of a sequential node is how many children there are, not how many there were.
     SequenceNumberTwice,
-    /// Where a step of several fails, those before it stay.
+    /// If a step of a multi fails, the earlier steps are not rolled back.
     MultiInParts,
     /// Data is replaced also by who has read the version before.
     SetTakesOlderVersion,
     /// A session that ends takes along the ephemeral nodes of the newest one.
     SessionEndTakesNewest,
-    /// The last child of a node is not told.
+    /// The last child of a node is not listed.
     ChildrenMissLast,
     /// Data that is replaced by the same keeps its zxid.
     EqualSetKeepsZxid,
 }
 
-/// All planted bugs.
+/// All mutants.
 pub const MUTANTS: &[Planted<Mutant>] = &[
     Planted {
         mutant: Mutant::SequenceNumberTwice,

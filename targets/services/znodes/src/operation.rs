@@ -1,4 +1,4 @@
-//! What can be asked of the state machine, and what it answers.
+//! The state machine's commands, queries and responses.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::Version;
@@ -6,33 +6,34 @@ use splitbrain_consensus::Version;
 use crate::changes::Change;
 use crate::tree::Stat;
 
-/// Every version of a node's data, where one is asked for.
+/// An expected version that matches any version of a node's data.
 pub const ANY_VERSION: i32 = -1;
 
-/// What changes something. It goes through the protocol.
+/// An update, which the protocol replicates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Begins a session, which ends when nothing is heard of it for so long.
+    /// Starts a session, which expires after this period of inactivity.
     Begin {
         /// Milliseconds.
         timeout_ms: u32,
     },
-    /// Something was heard of a session.
+    /// Records activity of a session.
     Touch(u64),
     /// Ends a session, and deletes its ephemeral nodes.
     Close(u64),
-    /// The same, unless something was heard of it after this version: of the node whose clock says that its time is over.
+    /// The same, unless the session was active after this version. It is proposed by the node on whose clock the
+    /// session has expired.
     Expire {
         /// The session.
         session: u64,
-        /// When something was last heard of it, as far as that node knew.
+        /// The version of the session's last activity, as far as that node knew.
         heard: Version,
     },
     /// Steps of a session: all happen, or none.
     Do {
         /// Whose.
         session: u64,
-        /// What the clock showed at the node that took them, milliseconds since 1970.
+        /// The time at the node that received them, in milliseconds since 1970.
         at_ms: u64,
         /// In their order.
         steps: Vec<Step>,
@@ -48,23 +49,23 @@ pub enum Step {
     Delete {
         /// Which.
         path: String,
-        /// Of which version its data must be, or [`ANY_VERSION`].
+        /// The expected version of its data, or [`ANY_VERSION`].
         version: i32,
     },
     /// Replaces a node's data.
     Set {
         /// Which.
         path: String,
-        /// What it holds from now on.
+        /// The new data.
         data: Vec<u8>,
-        /// Of which version its data must be, or [`ANY_VERSION`].
+        /// The expected version of its data, or [`ANY_VERSION`].
         version: i32,
     },
     /// Changes nothing, and fails where the node is not of this version.
     Check {
         /// Which.
         path: String,
-        /// Of which version its data must be, or [`ANY_VERSION`].
+        /// The expected version of its data, or [`ANY_VERSION`].
         version: i32,
     },
 }
@@ -74,7 +75,7 @@ pub enum Step {
 pub struct Create {
     /// Its path; of a sequential one, without its number.
     pub path: String,
-    /// What it holds.
+    /// Its data.
     pub data: Vec<u8>,
     /// Whether it goes when the session ends.
     pub is_ephemeral: bool,
@@ -82,10 +83,10 @@ pub struct Create {
     pub is_sequential: bool,
 }
 
-/// What only reads.
+/// A read-only request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
-    /// What is known of a node beside its data.
+    /// A node's metadata.
     Exists(String),
     /// Its data, and the same.
     Data(String),
@@ -93,37 +94,38 @@ pub enum Query {
     Children(String),
     /// Several at one moment.
     All(Vec<Query>),
-    /// What has changed after a version.
+    /// The changes after a version.
     Changes(Version),
     /// Nothing but the version of the state.
     Nothing,
 }
 
-/// What a command or query came to.
+/// The response to a command or query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
     /// The version of the state when it was done.
     pub zxid: Version,
-    /// What it brought.
+    /// The result.
     pub told: Result<Told, Error>,
 }
 
-/// What something brought.
+/// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Told {
     /// Nothing more than that it is done.
     Done,
-    /// The session that began, or goes on.
+    /// The session that was started or resumed.
     Session(u64),
     /// A node was made at this path.
     Created(String, Stat),
-    /// What is known of a node.
+    /// A node's metadata.
     Stat(Stat),
     /// The data of a node.
     Data(Vec<u8>, Stat),
     /// The names of a node's children.
     Children(Vec<String>, Stat),
-    /// What several brought. Of steps all are there, or every one has failed: the one to blame with its reason.
+    /// The results of several operations. Either all steps succeed, or all fail and the one that caused the failure has
+    /// its reason.
     All(Vec<Result<Told, Error>>),
     /// Changes, ascending.
     Changes(Vec<(Version, Change)>),
@@ -137,7 +139,7 @@ pub enum Error {
     None = 0,
     /// A step behind the one to blame.
     NotTried = -2,
-    /// What was sent cannot be understood.
+    /// The request cannot be decoded.
     Malformed = -5,
     /// It is not done here.
     Unimplemented = -6,
@@ -159,7 +161,7 @@ pub enum Error {
     InvalidAcl = -114,
 }
 
-/// What travels through a protocol as bytes.
+/// Implements the encoding of a type that the protocol carries as bytes.
 macro_rules! travels {
     ($($what:ty),*) => {$(
         impl $what {

@@ -10,7 +10,7 @@ use splitbrain_consensus::Version;
 pub(crate) struct Session {
     /// After how long it ends, milliseconds.
     pub(crate) timeout_ms: u32,
-    /// The version of the command that last said that something was heard of it.
+    /// The version of the last command that recorded activity of the session.
     pub(crate) heard: Version,
     /// The paths of its ephemeral nodes.
     pub(crate) nodes: BTreeSet<String>,

@@ -19,24 +19,24 @@ pub struct Znodes {
     tree: Tree,
     sessions: Sessions,
     changes: Changes,
-    /// Of the node, and no part of what is replicated.
+    /// Local to the node, and not replicated.
     #[serde(skip)]
     mutant: Option<Mutant>,
 }
 
-/// What a command has done so far, for the case that a later step fails.
+/// The effects of a command so far, for rollback if a later step fails.
 #[derive(Default)]
 struct Done {
     /// Whether what was there before is kept. A single step does nothing where it fails.
     is_kept: bool,
-    /// What was there before the first step, of each node that one has changed.
+    /// The state of each changed node before the first step.
     before: BTreeMap<String, Option<Node>>,
     /// Ephemeral nodes that came (`true`) or went, with their sessions.
     ephemeral: Vec<(u64, String, bool)>,
 }
 
 impl Znodes {
-    /// A tree with nothing but its root, with a planted bug if there is one.
+    /// A tree with only the root, and an optional mutant.
     #[must_use]
     pub fn with(mutant: Option<Mutant>) -> Self {
         Self {
@@ -45,13 +45,13 @@ impl Znodes {
         }
     }
 
-    /// The sessions: the id of each, when something was last heard of it, and after how many milliseconds of silence it ends.
+    /// The id of each session, the version of its last activity, and its timeout in milliseconds.
     pub fn sessions(&self) -> impl Iterator<Item = (u64, Version, u32)> {
         let sessions = self.sessions.iter();
         sessions.map(|(id, session)| (*id, session.heard, session.timeout_ms))
     }
 
-    /// Carries a command out: what [`StateMachine::apply`] does to an encoded one.
+    /// Executes a command, as [`StateMachine::apply`] does for an encoded one.
     pub fn execute(&mut self, version: Version, command: &Command) -> Answer {
         self.version = version;
         let output = match command {
@@ -91,7 +91,7 @@ impl Znodes {
         }
     }
 
-    /// Answers a query: what [`StateMachine::query`] does to an encoded one.
+    /// Executes a query, as [`StateMachine::query`] does for an encoded one.
     #[must_use]
     pub fn look(&self, query: &Query) -> Answer {
         Answer {
@@ -121,7 +121,7 @@ impl Znodes {
         })
     }
 
-    /// Carries out all steps, or none. Returns what each came to.
+    /// Executes the steps atomically, and returns the result of each.
     fn execute_steps(&mut self, session: u64, at_ms: u64, steps: &[Step]) -> Vec<Result<Told, Error>> {
         let stamp = Stamp {
             version: self.version,

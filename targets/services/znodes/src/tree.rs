@@ -7,7 +7,7 @@ use splitbrain_consensus::Version;
 
 use crate::operation::{ANY_VERSION, Create, Error};
 
-/// What is known of a node beside its data, by ZooKeeper's names.
+/// A node's metadata, with ZooKeeper's field names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stat {
     /// The version that made the node.
@@ -39,7 +39,7 @@ pub(crate) struct Node {
     pub(crate) children: BTreeSet<String>,
     /// How many children were ever made. The next sequential one gets that as its number.
     made: i32,
-    /// What [`Stat`] says of it, but for what follows from the other fields.
+    /// Its [`Stat`], except for what is derived from the other fields.
     stat: Stat,
 }
 

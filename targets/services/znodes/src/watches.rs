@@ -1,4 +1,4 @@
-//! Watches of one client. Each tells once, and before the client sees anything that is as new as what it tells.
+//! The watches of one client. Each fires once, before the client sees any state that includes the change.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use splitbrain_consensus::Version;
 use crate::changes::{Change, What};
 use crate::tree::split;
 
-/// What a watch tells, by the numbers in `Watcher.Event.EventType`.
+/// The type of a watch event, numbered as in `Watcher.Event.EventType`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
 pub enum Event {
@@ -53,7 +53,7 @@ impl Watches {
         self.children.insert(path.to_owned());
     }
 
-    /// Looks at changes up to a version, and returns what is to be told of them. The watches that tell it are gone.
+    /// Processes changes up to a version, and returns their events. The watches that fire are removed.
     pub fn advance(&mut self, changes: &[(Version, Change)], until: Version) -> Vec<(Event, String)> {
         let mut events = Vec::new();
         for (version, Change { path, what }) in changes {
@@ -126,7 +126,7 @@ mod tests {
         let events = watches.advance(&[change(1, "/a/b", What::Created)], Version(1));
         let expected = [(Event::Created, "/a/b"), (Event::ChildrenChanged, "/a")];
         assert_eq!(events, expected.map(|(event, path)| (event, path.to_owned())));
-        // Whoever watches the children of a node hears that it is gone itself.
+        // A watch on a node's children also fires when the node itself is deleted.
         let events = watches.advance(&[change(2, "/a", What::Deleted)], Version(2));
         assert_eq!(events, [(Event::ChildrenChanged, "/".to_owned())]);
     }

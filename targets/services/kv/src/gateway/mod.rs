@@ -1,7 +1,7 @@
-//! The JSON gateway of etcd's third API, as text: what a path and a body ask for, and the body of the answer. Numbers of 64 bits are
-//! strings there, keys and values base64, and what is zero, false or empty is left out.
+//! The JSON gateway of the etcd v3 API: parses a path and body into a request, and formats the response body. 64-bit
+//! numbers are strings, keys and values are base64, and zero, false or empty fields are omitted.
 //!
-//! A field that is not known here is refused: to pass over it would be to do something else than was asked for.
+//! Unknown fields are rejected, because ignoring one would change the meaning of the request.
 
 mod fields;
 mod request;
@@ -10,7 +10,7 @@ mod response;
 pub use request::{Request, request, split_progress_request};
 pub use response::{Header, Standing, changes, created, failure, progress, response, status, watch_ended};
 
-/// Why a request is not carried out: it had no effect, and never will.
+/// The reason why a request is rejected. It had no effect, and never will.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// There is no such path, or lease.

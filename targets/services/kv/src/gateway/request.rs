@@ -1,4 +1,4 @@
-//! What a request asks for.
+//! Request parsing.
 
 use serde_json::{Value, json};
 
@@ -15,12 +15,12 @@ pub enum Request {
     Write(Command),
     /// Only reads; what is `serializable` may be old.
     Read {
-        /// What is read.
+        /// The query.
         query: Query,
-        /// Whether the member may answer from what it has.
+        /// Whether the member may serve it from its local state.
         serializable: bool,
     },
-    /// Wants to be told of changes as they come.
+    /// Subscribes to changes.
     Watch {
         /// The first key.
         key: Vec<u8>,
@@ -29,7 +29,7 @@ pub enum Request {
         /// The first revision; 0 for the next one.
         from: u64,
     },
-    /// Asks where the member stands.
+    /// Requests the member's status.
     Status,
 }
 
@@ -44,7 +44,7 @@ pub fn request(path: &str, body: &[u8]) -> Result<Request> {
         "/v3/kv/deleterange" => |fields| Ok(of(Op::Delete(delete(fields)?))),
         "/v3/kv/txn" => |fields| Ok(of(Op::Txn(txn(fields)?))),
         "/v3/kv/compaction" => |fields| {
-            // It is always carried out before the answer.
+            // Compaction always completes before the response.
             fields.flag("physical")?;
             Ok(Request::Write(Command::Compact(fields.number("revision")?)))
         },

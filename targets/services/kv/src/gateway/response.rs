@@ -1,4 +1,4 @@
-//! The bodies of answers.
+//! Response bodies.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,7 +8,7 @@ use super::Problem;
 use crate::operation::{Bytes, Found, Refused, Told};
 use crate::store::{Change, KeyValue};
 
-/// What every answer tells of the member, beside the revision.
+/// The member's details in every response, besides the revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     /// The number of the member.
@@ -17,7 +17,7 @@ pub struct Header {
     pub term: u64,
 }
 
-/// Where a member stands.
+/// The status of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
     /// The number of the member that leads; 0 where it knows none.
@@ -79,7 +79,7 @@ fn key_values(all: &[(Bytes, KeyValue)]) -> Value {
     all.iter().map(key_value).collect()
 }
 
-/// The answer to a request that was carried out.
+/// The response to a successful request.
 #[must_use]
 pub fn response(header: Header, revision: u64, output: &Told) -> Value {
     body(
@@ -89,7 +89,7 @@ pub fn response(header: Header, revision: u64, output: &Told) -> Value {
     )
 }
 
-/// The answer with this header, and another for those within it.
+/// The response body with this header, and another header for nested responses.
 fn body(header: &Value, inner: &Value, output: &Told) -> Value {
     let header = ("header", header.clone());
     match output {
@@ -143,7 +143,7 @@ fn body(header: &Value, inner: &Value, output: &Told) -> Value {
     }
 }
 
-/// The answer to who asks where the member stands.
+/// The response to a status request.
 #[must_use]
 pub fn status(header: Header, revision: u64, standing: Standing) -> Value {
     object([
@@ -159,7 +159,7 @@ pub fn status(header: Header, revision: u64, standing: Standing) -> Value {
     ])
 }
 
-/// What a watch says when it begins.
+/// The first message of a watch.
 #[must_use]
 pub fn created(header: Header, revision: u64) -> Value {
     json!({ "result": { "header": header.at(revision), "created": true } })
@@ -171,7 +171,7 @@ pub fn progress(header: Header, revision: u64) -> Value {
     json!({ "result": { "header": header.at(revision) } })
 }
 
-/// What a watch says of changes; those of one revision are told together.
+/// The watch message for these changes. Changes of one revision are sent together.
 #[must_use]
 pub fn changes(header: Header, revision: u64, changes: &[(u64, Change)]) -> Value {
     let event = |(at, change): &(u64, Change)| match &change.now {
@@ -185,7 +185,7 @@ pub fn changes(header: Header, revision: u64, changes: &[(u64, Change)]) -> Valu
     json!({ "result": { "header": header.at(revision), "events": events } })
 }
 
-/// What a watch says when it cannot go on.
+/// The last message of a watch that cannot continue.
 #[must_use]
 pub fn watch_ended(header: Header, revision: u64, refused: &Refused) -> Value {
     let oldest = match refused {
@@ -201,7 +201,7 @@ pub fn watch_ended(header: Header, revision: u64, refused: &Refused) -> Value {
     json!({ "result": result })
 }
 
-/// The status and the body of an answer to what had no effect: gRPC's codes, as the gateway translates them.
+/// The HTTP status and body for a request that had no effect, with gRPC codes as the gateway maps them.
 #[must_use]
 pub fn failure(problem: &Problem) -> (u16, Value) {
     const INVALID_ARGUMENT: u8 = 3;

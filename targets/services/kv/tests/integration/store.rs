@@ -81,7 +81,7 @@ impl Store {
         }
     }
 
-    /// The revisions that a watch of everything tells.
+    /// The revisions that a watch of all keys reports.
     fn watched(&self, from: u64) -> Result<Vec<u64>, Refused> {
         let (key, end) = (b"a".to_vec(), vec![0]);
         match self.kv.look(&Query::Changes { key, end, from }).told? {
@@ -144,8 +144,8 @@ fn naive(held: &mut BTreeMap<String, String>, op: &Op) -> bool {
 }
 
 proptest! {
-    /// Each revision can be read as it was, also by a replica that begins with a snapshot; and what a watch tells leads from any
-    /// revision to the last.
+    /// Every revision remains readable, also on a replica that starts from a snapshot, and a watch's events lead from
+    /// any revision to the latest.
     #[test]
     fn past_revisions_are_immutable(ops in prop::collection::vec(op(), 0..40), compacted in 0..40u64) {
         let (mut store, mut held) = (Store::default(), BTreeMap::new());
@@ -222,7 +222,8 @@ fn a_transaction_changes_a_key_once_or_nothing_at_all() {
     assert_eq!(store.held(0).unwrap(), BTreeMap::new());
 }
 
-/// A key that was given back, and taken by somebody else with another lease, stays when the first lease ends.
+/// A key that was released, and then acquired by another client with another lease, survives the expiry of the first
+/// lease.
 #[test]
 fn an_expiring_lease_deletes_its_keys() {
     for (mutant, survives) in [(None, true), (Some(Mutant::LeaseKeepsKey), false)] {

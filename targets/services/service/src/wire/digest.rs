@@ -1,4 +1,4 @@
-//! What tells the states of two nodes apart.
+//! Digests for comparing the states of nodes.
 
 use std::fmt;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -6,13 +6,13 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A digest of all that a node has applied: nodes that have applied the same version tell the same one. How it is made is
-/// the system's own affair; it is only ever compared.
+/// A digest of a node's applied state. Nodes that have applied the same version report the same digest. A system may
+/// compute it in any way, because it is only compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Digest(pub u64);
 
 impl Digest {
-    /// What a bundled node writes is read back; for any other text stands its hash.
+    /// Parses the format that bundled nodes write, and hashes any other text.
     fn of_text(text: &str) -> Self {
         let is_own = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
         let own = u64::from_str_radix(text, 16).ok().filter(|_| is_own);

@@ -1,4 +1,4 @@
-//! The error codes of the client protocol, and what each says about the fate of its request.
+//! The error codes of the client protocol, and what each implies about the outcome of its request.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use std::fmt;
 pub struct ErrorCode(pub u16);
 
 impl ErrorCode {
-    /// No answer in time.
+    /// No response arrived in time.
     pub const TIMEOUT: Self = Self(0);
     /// The request was for a node that is not there.
     pub const NODE_NOT_FOUND: Self = Self(1);
@@ -17,7 +17,7 @@ impl ErrorCode {
     pub const TEMPORARILY_UNAVAILABLE: Self = Self(11);
     /// The request could not be understood.
     pub const MALFORMED_REQUEST: Self = Self(12);
-    /// Something broke while the request was under way.
+    /// A failure occurred while the request was in flight.
     pub const CRASH: Self = Self(13);
     /// The request was given up without effect.
     pub const ABORT: Self = Self(14);
@@ -38,7 +38,7 @@ impl ErrorCode {
         ERROR_CODES.iter().find(|info| info.code == self)
     }
 
-    /// Whether a request answered by this code certainly had no effect. Codes that the table does not know are
+    /// Whether a request that failed with this code definitely had no effect. Codes that are not in the table are
     /// indefinite.
     #[must_use]
     pub fn is_definite(self) -> bool {
@@ -89,19 +89,19 @@ pub const ERROR_CODES: &[ErrorInfo] = &[
     row(ErrorCode::TXN_CONFLICT, "txn-conflict", true),
 ];
 
-/// How an op ended, as its client can tell.
+/// The outcome of an op, as its client observes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
     /// It happened.
     Ok,
     /// It certainly did not happen.
     Fail,
-    /// Nobody knows.
+    /// The outcome is unknown.
     Info,
 }
 
-/// The outcome of an op that ended in an error. A read has no effect, so one that brought no value may be called
-/// failed whatever the reason.
+/// The outcome of an op that ended in an error. A read has no effect, so a read without a value counts as failed,
+/// whatever the cause.
 #[must_use]
 pub fn outcome_of(code: ErrorCode, is_read: bool) -> Outcome {
     if is_read || code.is_definite() {

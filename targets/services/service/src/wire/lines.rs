@@ -11,11 +11,11 @@ pub struct LineTooLong {
     pub limit: usize,
 }
 
-/// Collects received bytes and cuts them into lines. Memory stays within the limit and one receive.
+/// Buffers received bytes and splits them into lines. Memory use is bounded by the limit plus one receive.
 #[derive(Debug)]
 pub struct LineBuffer {
     bytes: Vec<u8>,
-    /// Where the first line not handed out yet begins.
+    /// The start of the first line that has not been returned yet.
     start: usize,
     /// Up to where that line was searched for its newline.
     searched: usize,
@@ -43,7 +43,7 @@ impl LineBuffer {
         }
     }
 
-    /// Where to append received bytes. Lines handed out before are gone from it.
+    /// The buffer to which received bytes are appended. Lines that were already returned are removed from it.
     pub fn spare(&mut self) -> &mut Vec<u8> {
         self.bytes.drain(..self.start);
         self.searched -= self.start;

@@ -5,12 +5,12 @@
 //! {"src":"n1","dest":"c1","body":{"type":"read_ok","in_reply_to":2,"value":5,"version":17,"node":"n1","role":"leader","term":2,"incarnation":1}}
 //! ```
 //!
-//! A client may have many requests open on one connection; replies name theirs by `in_reply_to` and come in any
-//! order, except where the protocol has sessions: there a connection's requests are served one after the other. What
-//! Maelstrom does not know are the fields `read_mode`, `version`, `node`, `role`, `term` (or `epoch`), `incarnation`,
-//! `last_seen`, `found` and `digest`, and the requests `connect`, `status`, `members`, `change_members` and `transfer_leadership`. One
-//! more difference: a read of a register that was never written is an answer, `"value":null` at version 0, and no
-//! error 20, since for a checker it is an observation like any other.
+//! A client may have many requests open on one connection. Replies identify theirs by `in_reply_to`, and arrive in any
+//! order, unless the protocol has sessions: then a connection's requests are served sequentially. The extensions to
+//! Maelstrom are the fields `read_mode`, `version`, `node`, `role`, `term` (or `epoch`), `incarnation`, `last_seen`,
+//! `found` and `digest`, and the requests `connect`, `status`, `members`, `change_members` and `transfer_leadership`.
+//! In addition, a read of an unwritten register returns `"value":null` at version 0 instead of error 20, because it is
+//! an ordinary observation for a checker.
 //!
 //! Requests of other workloads than registers travel as they are, in Maelstrom's words ([`forms`](crate::forms)).
 

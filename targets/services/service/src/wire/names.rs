@@ -1,4 +1,4 @@
-//! Node names as they stand on the wire: `n1` for node 1.
+//! Node names on the wire: `n1` for node 1.
 
 use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -17,7 +17,7 @@ pub(super) fn role_named(name: &str) -> Option<Role> {
     Role::ALL.into_iter().find(|role| role.name() == name)
 }
 
-/// What a node is being brought, by its name.
+/// Parses the name of a catch-up state.
 pub(super) fn catch_up_named(name: &str) -> Option<CatchUp> {
     CatchUp::ALL.into_iter().find(|catch_up| catch_up.name() == name)
 }

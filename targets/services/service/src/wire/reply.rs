@@ -1,4 +1,4 @@
-//! Replies: what a node answers, and how each is written.
+//! Replies and their encoding.
 
 use std::borrow::Cow;
 
@@ -12,26 +12,26 @@ use super::names::{Named, catch_up_named, role_named};
 use crate::objects::Refused;
 use crate::operation::Answer;
 
-/// A node's answer to a request.
+/// A node's reply to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
     /// The `msg_id` of the request; `None` only in the error for a line whose `msg_id` could not be read.
     pub in_reply_to: Option<u64>,
-    /// Who served it.
+    /// The node that served it.
     pub served: Served,
-    /// The answer.
+    /// The body.
     pub body: ReplyBody,
 }
 
-/// Who served a request, as far as known. Errors may leave all of it out.
+/// The node that served a request, as far as known. Errors may omit all fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Served {
-    /// The node whose state machine answered.
+    /// The node whose state machine produced the result.
     pub node: Option<NodeId>,
-    /// The life of that node, where it is the one that the client is connected to. What a node promises of its
-    /// local reads it promises within one life.
+    /// The incarnation of that node, if it is the one that the client is connected to. A node's guarantees for local
+    /// reads hold within one incarnation.
     pub incarnation: Option<Incarnation>,
-    /// What it believed to be.
+    /// Its role, in its own view.
     pub role: Option<Role>,
     /// When it was that, by its protocol's count of leaders.
     pub era: Option<Era>,
@@ -56,14 +56,14 @@ impl Era {
     }
 }
 
-/// What a node can answer.
+/// The body of a reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplyBody {
-    /// The session goes on here.
+    /// The session can continue on this node.
     ConnectOk,
     /// The value of a register.
     ReadOk {
-        /// What it holds; `None` at version 0 where it was never written.
+        /// Its value, or `None` at version 0 if it was never written.
         value: Option<i64>,
         /// The version of the write that put it there.
         version: Version,
@@ -78,7 +78,7 @@ pub enum ReplyBody {
         /// The version of this write.
         version: Version,
     },
-    /// Where the node stands; the rest is in [`Reply::served`], and always given.
+    /// The node's status. The remaining fields are in [`Reply::served`], and are always present.
     StatusOk {
         /// Whom it follows; itself where it leads.
         leader: Option<NodeId>,
@@ -88,26 +88,27 @@ pub enum ReplyBody {
         applied: Version,
         /// The highest version in its log.
         last: Version,
-        /// What its leader is bringing it; nothing, where it does not say.
+        /// How the node is catching up with its leader. The default is not at all.
         catch_up: CatchUp,
-        /// A digest of all that it has applied, up to `applied`; none where it does not say.
+        /// A digest of its state up to `applied`, if it reports one.
         digest: Option<Digest>,
-        /// For how long the oldest transaction that is in doubt there has kept its locks, milliseconds; of a node that locks.
+        /// How long the oldest in-doubt transaction has held its locks, in milliseconds. Only nodes that take locks
+        /// report it.
         in_doubt_ms: Option<u64>,
     },
-    /// Who belongs to the cluster, as the node knows it.
+    /// The cluster's membership, as the node knows it.
     MembersOk(Members),
     /// The change of members was taken up, or is so already.
     ChangeMembersOk,
     /// The transfer of leadership was taken up.
     TransferLeadershipOk,
-    /// What another workload than registers is answered: all fields but those that every answer has.
+    /// The reply for a workload other than registers: all fields except the common ones.
     Other(Map<String, Value>),
     /// There is no result.
     Error {
         /// Why, in the table of codes.
         code: ErrorCode,
-        /// Why, in words.
+        /// The error message.
         text: String,
         /// The value that a failed compare (22) found, with its version: as good as a read.
         found: Option<(i64, Version)>,
@@ -150,7 +151,7 @@ impl From<Answer> for ReplyBody {
                 ErrorCode::PRECONDITION_FAILED,
                 "the token does not currently hold the lock",
             ),
-            // Steps are answered in the form of their request, see `forms`.
+            // The results of steps are returned in the format of their request. See `forms`.
             Answer::Refused(Refused::Misfit) | Answer::Steps(_) => {
                 Self::error(ErrorCode::PRECONDITION_FAILED, "the object has a different type")
             }
@@ -264,7 +265,7 @@ fn encode(out: &mut Vec<u8>, src: NodeId, dest: &str, body: &impl Serialize) {
     out.push(b'\n');
 }
 
-/// The fields that every answer has, and then those of this one.
+/// The common fields, followed by those of this reply.
 fn completed(common: Fields<'_>, body: &Map<String, Value>) -> Map<String, Value> {
     let mut message = match serde_json::to_value(common) {
         Ok(Value::Object(common)) => common,
@@ -360,8 +361,8 @@ fn named(nodes: &[NodeId]) -> Vec<Named> {
     nodes.iter().copied().map(Named).collect()
 }
 
-/// Reads a line, without its newline, as a reply. Who served may be left out, and fields that are not known are
-/// passed over. A version may not be left out: none that could be put in its place would be true.
+/// Parses a line, without its newline, as a reply. The serving node may be omitted, and unknown fields are ignored. The
+/// version is required, because no default would be correct.
 ///
 /// # Errors
 /// If the line is no JSON, lacks a field that its type needs, or is of an unknown type.
@@ -388,7 +389,7 @@ pub fn decode_other_reply(line: &[u8]) -> Result<Reply, UnreadableReply> {
         #[serde(borrow)]
         body: CommonFields<'a>,
     }
-    /// Those of an answer whose other fields may be of any kind.
+    /// The common fields of a reply whose other fields may have any type.
     #[derive(Deserialize)]
     struct CommonFields<'a> {
         in_reply_to: Option<u64>,
@@ -494,7 +495,7 @@ fn body(fields: Fields<'_>) -> Result<ReplyBody, UnreadableReply> {
                 None => None,
             };
             let text = fields.text.unwrap_or_default();
-            // A system of somebody else's may have codes of its own, of any size. Who looks into the matter needs the number.
+            // A third-party system may have its own codes, of any size. The number is kept for debugging.
             let (code, text) = match number.as_u64().and_then(|code| u16::try_from(code).ok()) {
                 Some(code) => (ErrorCode(code), text.into_owned()),
                 None => (ErrorCode::BEYOND, format!("error {number}: {text}")),

@@ -1,4 +1,4 @@
-//! Requests: what a client asks of a node, and how each is written.
+//! Client requests and their encoding.
 
 use std::borrow::Cow;
 
@@ -19,11 +19,11 @@ pub struct Request<'a> {
     pub dest: Cow<'a, str>,
     /// Chosen by the client; the reply repeats it as `in_reply_to`.
     pub msg_id: u64,
-    /// What is asked.
+    /// The body.
     pub body: RequestBody<'a>,
 }
 
-/// What a client can ask.
+/// The body of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestBody<'a> {
     /// Begin a session on this connection, or go on with one that was served elsewhere. A node that does not know of
@@ -55,9 +55,9 @@ pub enum RequestBody<'a> {
         /// The value to store.
         to: i64,
     },
-    /// Where the node stands.
+    /// Requests the node's status.
     Status,
-    /// Who belongs to the cluster, as the node knows it.
+    /// Requests the cluster's membership, as the node knows it.
     Members,
     /// Make these the members.
     ChangeMembers {
@@ -69,11 +69,11 @@ pub enum RequestBody<'a> {
         /// To whom.
         target: NodeId,
     },
-    /// What another workload than registers asks for: all fields but `msg_id`, see [`forms`](crate::forms).
+    /// A request of a workload other than registers: all fields except `msg_id`. See [`forms`](crate::forms).
     Other {
         /// The fields.
         body: Map<String, Value>,
-        /// Whether it has no effect, whatever becomes of it. Who asks knows; it does not travel along.
+        /// Whether it is read-only. Only the client knows this, and it is not transmitted.
         is_read: bool,
     },
 }
@@ -90,7 +90,7 @@ impl RequestBody<'_> {
     }
 }
 
-/// Why a line is no request. The node answers it by an `error` reply.
+/// The reason why a line is not a valid request. The node responds with an `error` reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct Rejected {
@@ -98,9 +98,9 @@ pub struct Rejected {
     pub msg_id: Option<u64>,
     /// The client's name as far as it could be read.
     pub src: Option<String>,
-    /// The code to answer with.
+    /// The error code of the reply.
     pub code: ErrorCode,
-    /// What is wrong.
+    /// The error message.
     pub text: String,
 }
 
@@ -136,7 +136,7 @@ struct Fields<'a> {
     target: Option<Named>,
     #[serde(skip_serializing_if = "Option::is_none")]
     last_seen: Option<u64>,
-    /// What the requests of other workloads have.
+    /// Present in requests of other workloads.
     #[serde(skip_serializing)]
     workload: Option<IgnoredAny>,
 }

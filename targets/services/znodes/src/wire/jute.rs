@@ -2,7 +2,7 @@
 
 use crate::tree::Stat;
 
-/// A frame that is being read. `None` where it ends too soon, or what stands there makes no sense.
+/// A frame that is being read. Methods return `None` if it is truncated or malformed.
 pub(super) struct Reader<'a>(pub(super) &'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -37,7 +37,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A frame that is being written, after room for its length.
+/// A frame that is being written, with space reserved for its length.
 pub(super) struct Writer(Vec<u8>);
 
 impl Writer {
@@ -80,7 +80,7 @@ impl Writer {
             .long(stat.mtime_ms)
             .int(stat.version)
             .int(stat.cversion)
-            // Nobody changes who may do what.
+            // ACLs never change.
             .int(0)
             .long(stat.owner)
             .int(stat.data_length)

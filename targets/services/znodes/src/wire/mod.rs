@@ -1,4 +1,4 @@
-//! ZooKeeper's binary protocol, from the server's side: what a frame asks for, and the frame that answers it. The records are those of
+//! The server side of ZooKeeper's binary protocol: request and response frames. The records are those of
 //! `zookeeper.jute` in its source.
 
 mod jute;
@@ -24,6 +24,6 @@ mod operation {
     pub(super) const CREATE2: i32 = 15;
     pub(super) const MULTI_READ: i32 = 22;
     pub(super) const CLOSE_SESSION: i32 = -11;
-    /// What a step of several answers that failed.
+    /// The operation code in the result of a failed step of a multi.
     pub(super) const ERROR: i32 = -1;
 }

@@ -1,4 +1,4 @@
-//! What a client sends.
+//! Request frames.
 
 use splitbrain_consensus::Version;
 
@@ -16,7 +16,7 @@ const STEPS_MAX: usize = 100_000;
 pub struct Frames(Vec<u8>);
 
 impl Frames {
-    /// Where to put what has arrived.
+    /// The buffer to which received bytes are appended.
     pub fn spare(&mut self) -> &mut Vec<u8> {
         &mut self.0
     }
@@ -24,7 +24,7 @@ impl Frames {
     /// The next frame without its length, if all of it is there.
     ///
     /// # Errors
-    /// If it says to be longer than any request.
+    /// If its declared length exceeds that of any request.
     pub fn next_frame(&mut self) -> Result<Option<Vec<u8>>, String> {
         let Some(length) = self
             .0
@@ -53,7 +53,7 @@ pub struct Connect {
     pub last_seen: Version,
     /// After how many milliseconds of silence the session shall end.
     pub timeout_ms: u32,
-    /// The session that goes on; 0 for a new one.
+    /// The session to resume, or 0 for a new one.
     pub session: u64,
 }
 
@@ -74,22 +74,22 @@ pub fn connect(frame: &[u8]) -> Option<Connect> {
 /// A request of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// By which the client knows the answer.
+    /// The id by which the client matches the response.
     pub xid: i32,
     /// Its number in `ZooDefs.OpCode`.
     pub operation: i32,
     /// Those of its parts, where it has several.
     pub parts: Vec<i32>,
-    /// What it asks for.
+    /// The body.
     pub what: What,
 }
 
-/// What a request asks for.
+/// The body of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
     /// To write.
     Write(Vec<Step>),
-    /// To read, and to be told of changes where it `watches`.
+    /// A read, which also sets a watch if `watches` is true.
     Read {
         /// What.
         query: Query,
@@ -98,7 +98,7 @@ pub enum What {
     },
     /// That the server catches up with its leader.
     Sync(String),
-    /// That the session goes on.
+    /// A heartbeat that keeps the session alive.
     Ping,
     /// That it ends.
     Close,
@@ -225,7 +225,7 @@ fn create(reader: &mut Reader<'_>) -> Option<Result<Step, Error>> {
     })
 }
 
-/// Whether everybody may do everything: nothing else is asked for here.
+/// Whether the ACL is open to all. No other ACL is supported.
 fn is_open_to_all(reader: &mut Reader<'_>) -> Option<bool> {
     const ALL_PERMISSIONS: i32 = 31;
     let count = reader.int()?;

@@ -1,4 +1,4 @@
-//! What a client is answered.
+//! Response frames.
 
 use splitbrain_consensus::Version;
 
@@ -8,12 +8,13 @@ use super::request::{Request, What};
 use crate::operation::{Answer, Error, Told};
 use crate::watches::Event;
 
-/// The xid of what nobody asked for.
+/// The xid of a watch event.
 const EVENT_XID: i32 = -1;
 /// `KeeperState.SyncConnected`.
 const CONNECTED: i32 = 3;
 
-/// What a client shows to go on with a session. It keeps clients from taking each other's by mistake, and is no secret.
+/// The password with which a client resumes a session. It prevents accidental use of another client's session, and is
+/// not secret.
 pub(super) fn password(session: u64) -> [u8; 16] {
     let mut password = [0; 16];
     password[..8].copy_from_slice(&session.to_be_bytes());
@@ -21,7 +22,7 @@ pub(super) fn password(session: u64) -> [u8; 16] {
     password
 }
 
-/// The answer to the first frame: the session, or that there is none where the one that should go on has ended.
+/// The response to the connect request: the session, or none if the session to resume has expired.
 #[must_use]
 pub fn connected(session: Option<u64>, timeout_ms: u32) -> Vec<u8> {
     let frame = Writer::new().int(0);
@@ -35,7 +36,7 @@ pub fn connected(session: Option<u64>, timeout_ms: u32) -> Vec<u8> {
     frame.flag(false).bytes()
 }
 
-/// What a watch tells.
+/// The frame of a watch event.
 #[must_use]
 pub fn event(event: Event, path: &str) -> Vec<u8> {
     let header = Writer::new().int(EVENT_XID).long(u64::MAX).int(0);
@@ -43,7 +44,7 @@ pub fn event(event: Event, path: &str) -> Vec<u8> {
     event.bytes()
 }
 
-/// The answer to a request.
+/// The response to a request.
 #[must_use]
 pub fn reply(request: &Request, response: &Answer) -> Vec<u8> {
     let Version(zxid) = response.zxid;
@@ -69,7 +70,7 @@ pub fn reply(request: &Request, response: &Answer) -> Vec<u8> {
     .bytes()
 }
 
-/// What one of several came to, behind what it is.
+/// Encodes the result of one step of a multi, after its header.
 fn several(frame: Writer, operation: i32, part: &Result<Told, Error>) -> Writer {
     match part {
         Ok(output) => encode_output(frame.int(operation).flag(false).int(0), operation, output),
@@ -80,7 +81,7 @@ fn several(frame: Writer, operation: i32, part: &Result<Told, Error>) -> Writer 
     }
 }
 
-/// What an operation brought, in the record that is its own.
+/// Encodes an operation's result as the record for its type.
 fn encode_output(frame: Writer, operation: i32, output: &Told) -> Writer {
     match output {
         Told::Created(path, _) if operation == op::CREATE => frame.buffer(path.as_bytes()),

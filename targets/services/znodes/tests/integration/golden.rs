@@ -84,7 +84,7 @@ impl ScriptRunner {
         }
     }
 
-    /// What watches tell of the last command.
+    /// The watch events of the last command.
     fn notices(&mut self) -> Vec<String> {
         let mut notices = Vec::new();
         for (name, (_, watches)) in &mut self.clients {

@@ -1,4 +1,4 @@
-//! The rules of nodes, steps and sessions, and that each planted bug breaks one.
+//! The rules for nodes, steps and sessions, and the rule that each mutant violates.
 
 use proptest::prelude::*;
 use splitbrain_consensus::{StateMachine, Version};
@@ -140,7 +140,7 @@ fn multi_is_atomic() {
         assert_eq!(tree.data("/a").unwrap() == "1", survives, "{mutant:?}");
         assert_eq!(tree.children("/a").is_empty(), !survives);
         if !survives {
-            // But for the version that it stands at.
+            // Equal except for the current version.
             let changes = |state: &Znodes| state.look(&Query::Changes(Version(0))).told;
             assert_eq!(changes(&tree.state), changes(&before));
         }
@@ -235,7 +235,8 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// What failed leaves nothing behind, nor does a restart from a snapshot; and the changes that are told are those that happened.
+    /// A failed operation and a restart from a snapshot have no effect, and the reported changes are those that
+    /// happened.
     #[test]
     fn a_failed_operation_has_no_effect(all in prop::collection::vec(prop::collection::vec(step(), 1..4), 0..30)) {
         let mut tree = Tree::new(None);

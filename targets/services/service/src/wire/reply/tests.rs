@@ -1,4 +1,4 @@
-//! What answers are on the wire, and what is read from them.
+//! Tests of the encoding and decoding of replies.
 
 use proptest::prelude::*;
 
