@@ -1,12 +1,12 @@
-//! Whether this node tells the truth. A node that is told to lie goes on as ever in itself; what leaves it for the others is
-//! forged ([`Traitor`]).
+//! Byzantine mode. While it is enabled, the node's own state evolves normally, but its outgoing messages are forged
+//! ([`Traitor`]).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use splitbrain_consensus::{Outgoing, Protocol, Traitor};
 
-/// What the node was told, and what came of it. Clones are of the same node.
+/// Whether the mode is enabled, and the number of forged messages. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ByzantineMode {
     is_enabled: Arc<AtomicBool>,
@@ -14,12 +14,12 @@ pub(crate) struct ByzantineMode {
 }
 
 impl ByzantineMode {
-    /// From now on the node lies, or tells the truth.
+    /// Enables or disables forging.
     pub(crate) fn set(&self, is_enabled: bool) {
         self.is_enabled.store(is_enabled, Ordering::Relaxed);
     }
 
-    /// What it does, and how many messages it has forged: `lying 120`.
+    /// The mode and the number of forged messages: `lying 120`.
     pub(crate) fn status(&self) -> String {
         let mode = match self.is_enabled.load(Ordering::Relaxed) {
             true => "lying",
@@ -28,7 +28,7 @@ impl ByzantineMode {
         format!("{mode} {}", self.forged.load(Ordering::Relaxed))
     }
 
-    /// What is sent in place of these messages.
+    /// The messages to send in place of `messages`.
     pub(crate) fn pass<P: Protocol>(
         &self,
         core: &mut P,

@@ -21,7 +21,7 @@ use crate::host::Input;
 use crate::protocols::Hosted;
 use crate::services::{NodeHandle, Requester, accept};
 
-/// What a client asks of the core or its host, of the shell's own types.
+/// A client's request to the core or its host, in the shell's own types.
 #[derive(Debug)]
 pub(crate) enum ClientRequest {
     Connect {
@@ -35,7 +35,7 @@ pub(crate) enum ClientRequest {
     },
     /// A command in the service's own encoding.
     Write(Vec<u8>),
-    /// A query of what this node has applied, whoever leads. It may be old.
+    /// A query of this node's applied state, regardless of the leader. The result may be stale.
     LocalQuery(Vec<u8>),
     Status,
     Members,
@@ -43,14 +43,14 @@ pub(crate) enum ClientRequest {
     TransferLeadership(NodeId),
 }
 
-/// Replies on their way to one client. Filled by whoever answers, emptied in one write by the connection's task.
+/// Replies that are queued for one client. The connection's task sends them all in one write.
 #[derive(Debug)]
 pub(crate) struct Outbox {
-    /// Tells connections apart within this life.
+    /// Identifies the connection within this incarnation.
     id: u64,
     lines: Mutex<Vec<u8>>,
     filled: Notify,
-    /// How many requests were answered by the core and its host; those that were rejected before do not count.
+    /// The number of requests that the core and its host have responded to, excluding those rejected earlier.
     served: AtomicU64,
 }
 
@@ -93,18 +93,18 @@ impl Outbox {
     }
 }
 
-/// Where the reply to one request goes.
+/// The destination of the reply to one request.
 #[derive(Clone, Debug)]
 pub(crate) struct ReplyTo {
     pub(crate) outbox: Arc<Outbox>,
     client: Arc<str>,
     msg_id: u64,
-    /// How to tell what steps brought, where the request is one of another workload than registers.
+    /// The response format, if the request belongs to a workload other than registers.
     form: Option<Arc<Form>>,
 }
 
 impl ReplyTo {
-    /// A request of a new connection that nobody is at the other end of.
+    /// A request on a new connection that has no client.
     #[cfg(test)]
     pub(crate) fn detached() -> Self {
         Self {
@@ -115,7 +115,7 @@ impl ReplyTo {
         }
     }
 
-    /// What the state machine answered, in the form of the request.
+    /// Converts the state machine's result to the format of the request.
     pub(crate) fn body(&self, result: &[u8]) -> ReplyBody {
         match (Answer::decode(result), &self.form) {
             (Ok(Answer::Steps(results)), Some(form)) => ReplyBody::Other(form.answer(results)),
@@ -124,7 +124,7 @@ impl ReplyTo {
         }
     }
 
-    /// Answers the request.
+    /// Sends the reply.
     pub(crate) fn reply(&self, me: NodeId, served: Served, body: ReplyBody) {
         self.outbox.served.fetch_add(1, Ordering::Relaxed);
         self.outbox.reply(
@@ -155,7 +155,7 @@ impl Capabilities {
     }
 }
 
-/// Accepts clients for ever, and hands their requests to the core.
+/// Accepts clients forever, and forwards their requests to the core.
 pub(crate) async fn accept_clients(listener: TcpListener, handle: NodeHandle, capabilities: Capabilities) {
     accept(listener, |stream| {
         let connection = Connection {
@@ -206,7 +206,7 @@ impl Connection {
                 },
             }
         };
-        // Nobody is left to answer. A send that fails finds the node stopping.
+        // The client has disconnected. The send fails only if the node is stopping.
         let _ = inputs.send(Input::ClientGone(outbox)).await;
         ended
     }

@@ -1,5 +1,5 @@
-//! The shell's clock: the only source of a core's time. A core sees time through it alone, so whatever bends this
-//! clock bends the node's whole idea of time, with no preloaded library and no privilege.
+//! The shell's clock, which is the core's only source of time. Skewing it therefore affects the entire node, without a
+//! preloaded library or privileges.
 
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -38,24 +38,25 @@ impl FromStr for ClockRate {
     }
 }
 
-/// A monotonic clock in microseconds since the node started, at a rate of its own. It can be bent while it runs, and
-/// still never runs backward: where it is set back, it stands still until what it should show has caught up. Clones
-/// are the same clock.
+/// A monotonic clock in microseconds since the node started, with an adjustable rate. It can be adjusted while it runs,
+/// but never runs backward: if it is set back, it stalls until the adjusted time has caught up. Clones share the same
+/// clock.
 #[derive(Clone, Debug)]
 pub struct ShellClock {
     state: Arc<Mutex<ClockState>>,
-    /// Told at each change of course: whoever sleeps until a time of this clock must look again.
+    /// Notified at each adjustment, because a task that sleeps until a time of this clock must recompute its deadline.
     changed: Arc<Notify>,
 }
 
-/// What the clock shows from some moment on.
+/// The parameters of the clock since its last adjustment.
 #[derive(Clone, Copy, Debug)]
 struct ClockState {
     since: Instant,
-    /// What it should show at that moment, in microseconds: negative if it was set back further than it had run.
+    /// The adjusted time at that instant, in microseconds. It is negative if the clock was set back further than it had
+    /// run.
     micros: i64,
     rate: ClockRate,
-    /// What it had shown by then, and shows at least.
+    /// The time that the clock had reached by then, which is a lower bound for later readings.
     floor: Time,
 }
 
@@ -97,7 +98,7 @@ impl ShellClock {
         self.alter(|state| state.rate = rate);
     }
 
-    /// Waits until the clock was bent, since the last wait.
+    /// Waits until the clock has been adjusted since the last wait.
     pub(crate) async fn adjusted(&self) {
         self.changed.notified().await;
     }
@@ -137,7 +138,7 @@ impl ClockState {
     }
 
     fn instant_of(&self, time: Time, now: Instant) -> Instant {
-        // Far enough off never to matter, near enough never to overflow: a core may ask for Time(u64::MAX).
+        // Distant enough to be irrelevant, and near enough not to overflow: a core may request Time(u64::MAX).
         const HORIZON: Duration = Duration::from_secs(24 * 60 * 60);
         if time <= self.floor {
             return self.since;
@@ -217,7 +218,7 @@ mod tests {
     }
 
     proptest! {
-        // Up to where even the slowest clock stays within the horizon of a day.
+        // The range keeps even the slowest clock within the horizon of one day.
         #[test]
         fn instant_of_is_the_inverse_of_now(
             rate in 0.01..100.0f64, micros in 0..860_000_000u64, shown in -1_000_000..1_000_000i64,

@@ -1,8 +1,8 @@
-//! Orders to bend the node's clock, as the ones that a quartz, a careless operator or a time server would give; and to lie, as
-//! somebody would who has taken the node over.
+//! Control commands that skew the node's clock, as oscillator drift, an operator or a time server would, and that
+//! enable Byzantine mode, as on a compromised node.
 //!
-//! The node listens on a socket in the file system, which no partition reaches. One line is one order, and is
-//! answered by a line with the microseconds that the clock shows once it is carried out:
+//! The node listens on a Unix socket, which network partitions do not affect. Each line is one command. The response is
+//! a line with the clock's time in microseconds after the command:
 //!
 //! ```text
 //! show            nothing changes
@@ -10,15 +10,15 @@
 //! rate FACTOR     it runs at this rate from now on
 //! ```
 //!
-//! Orders to lie are answered by what the node does then, and by how many messages it has forged: `lying 120`, `honest 120`.
+//! The response to a `lie` command is the resulting mode and the number of forged messages: `lying 120`, `honest 120`.
 //!
 //! ```text
-//! lie on          the node tells each other node something else
-//! lie off         it tells the truth
+//! lie on          the node sends a different message to each peer
+//! lie off         it sends its real messages
 //! lie show        nothing changes
 //! ```
 //!
-//! What makes no sense is answered by a line that begins with `error`, and changes nothing.
+//! An invalid command has no effect, and its response begins with `error`.
 
 use std::io;
 use std::path::Path;
@@ -34,7 +34,7 @@ use crate::clock::ShellClock;
 /// How long the node waits when it cannot take a connection, as for want of descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
-/// Listens at `path`. A socket that an earlier life left there is replaced.
+/// Listens at `path`, replacing any socket left by an earlier incarnation.
 pub(crate) fn listen(path: &Path) -> io::Result<UnixListener> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -43,7 +43,7 @@ pub(crate) fn listen(path: &Path) -> io::Result<UnixListener> {
     UnixListener::bind(path)
 }
 
-/// Carries out orders until the task is dropped.
+/// Executes commands until the task is dropped.
 pub(crate) async fn accept_commands(listener: UnixListener, clock: ShellClock, byzantine: ByzantineMode) {
     loop {
         match listener.accept().await {
@@ -52,7 +52,7 @@ pub(crate) async fn accept_commands(listener: UnixListener, clock: ShellClock, b
                 clock.clone(),
                 byzantine.clone(),
             ))),
-            // Whoever wanted to connect gets no answer, and so knows.
+            // The client notices the failure, because it gets no response.
             Err(_) => sleep(ACCEPT_RETRY).await,
         }
     }
@@ -127,7 +127,7 @@ mod tests {
         let path = dir.path().join("clock");
         let clock = ShellClock::start(ClockRate::default());
         drop(listen(&path).unwrap());
-        // In place of what the earlier life left.
+        // Replaces the socket left by the earlier incarnation.
         let byzantine = ByzantineMode::default();
         let commands = tokio::spawn(accept_commands(listen(&path).unwrap(), clock.clone(), byzantine));
         let mut stream = BufReader::new(UnixStream::connect(&path).await.unwrap());

@@ -1,4 +1,4 @@
-//! A node's data folder: who uses it, and which life of the node this is.
+//! A node's data directory, with its lock and its incarnation counter.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -13,13 +13,13 @@ use crate::wal::{WalError, sync_dir};
 const LOCK: &str = "lock";
 const INCARNATION: &str = "incarnation";
 
-/// Why a data folder cannot be used.
+/// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
     /// Another process has it.
     #[error("the data directory {path} is in use by another process")]
     InUse {
-        /// The folder.
+        /// The directory.
         path: PathBuf,
     },
     /// The file of the boot counter holds something else.
@@ -35,7 +35,7 @@ pub enum DataDirError {
     Io(#[from] WalError),
 }
 
-/// A data folder that is this process's alone for as long as the value lives.
+/// A data directory that this process holds exclusively until the value is dropped.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
@@ -44,8 +44,8 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Takes possession of the folder, which is made where it is missing, and counts this start: the new
-    /// incarnation is on the disk before it is used.
+    /// Locks the directory, creating it if necessary, and increments the incarnation. The new incarnation is durable
+    /// before it is used.
     ///
     /// # Errors
     /// If another process has it, its boot counter is unreadable, or the system refuses.
@@ -70,13 +70,13 @@ impl DataDir {
         })
     }
 
-    /// The folder.
+    /// The directory.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// This life of the node: 1 at its first start, and one more at each.
+    /// The node's incarnation: 1 at its first start, and incremented at each restart.
     #[must_use]
     pub fn incarnation(&self) -> Incarnation {
         self.incarnation

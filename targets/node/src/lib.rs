@@ -8,14 +8,13 @@
 //!                              └──────── persisted ────────────┘
 //! ```
 //!
-//! One task owns the core and the state machine, so neither needs a lock; everything else hands it inputs and
-//! takes its outputs. What the host owes a core is listed at the head of the contract (`splitbrain_consensus`);
-//! `host` says where each duty is met.
+//! One task owns the core and the state machine, so neither needs a lock. All other tasks send it inputs and take its
+//! outputs. The host's obligations are listed at the top of the contract (`splitbrain_consensus`), and `host` documents
+//! where each is met.
 //!
-//! The shell knows no protocol: `protocols` maps a name to a type, and that is all. Nor does the host know what it replicates, or what
-//! clients speak: that is what `services` are. It does not know the harness
-//! either, nor namespaces nor faults. It trusts its network to be one of nodes that it was told of: there is no
-//! authentication and no encryption.
+//! The shell is independent of protocols: `protocols` only maps a name to a type. The host is also independent of the
+//! replicated state and the client protocol, which `services` defines, and of the harness, namespaces and faults. It
+//! assumes that only the configured nodes are on its network: there is no authentication and no encryption.
 
 mod args;
 mod byzantine;

@@ -1,4 +1,4 @@
-//! The requests of clients that the core has not answered yet.
+//! Client requests that are waiting for the core's response.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -32,7 +32,7 @@ impl Pending {
         self.last
     }
 
-    /// Ends a request: where its answer goes, unless it was given up or its client left.
+    /// Closes a request and returns its requester, unless it expired or its client disconnected.
     pub(crate) fn close(&mut self, seq: u64) -> Option<Requester> {
         self.open.remove(&seq).map(|(_, requester)| requester)
     }

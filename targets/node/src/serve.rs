@@ -1,4 +1,4 @@
-//! Starting a node: its folder, its log, its sockets, its core; and ending it.
+//! Starts and stops a node: its data directory, log, sockets and core.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -25,8 +25,7 @@ use crate::protocols::{Hosted, run_named};
 use crate::services::{Lines, NodeHandle, Service};
 use crate::wal::{Segment, WalError, Writer};
 
-/// How many inputs may wait for the core before those who bring them have to wait, which the senders feel through
-/// TCP.
+/// The capacity of the core's input queue. When it is full, senders experience TCP backpressure.
 const MAX_INPUTS: usize = 8192;
 
 /// The option with which `scripts/hunt-benchmark` starts a node. The node then reports no digests or terms, like most
@@ -39,7 +38,7 @@ pub enum NodeError {
     /// The command line contradicts itself or names something unknown. A sentence for the user.
     #[error("{0}")]
     Configuration(String),
-    /// The data folder cannot be used.
+    /// The data directory cannot be used.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     /// The log cannot be opened.
@@ -59,7 +58,7 @@ pub enum NodeError {
     Listen {
         /// Where.
         addr: SocketAddr,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// No socket for orders to the clock.
@@ -67,7 +66,7 @@ pub enum NodeError {
     ClockControl {
         /// Where.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// No runtime, signal handler or standard output.
@@ -84,19 +83,19 @@ pub struct Config<O> {
     pub members: Vec<NodeId>,
     /// Its members without a vote.
     pub observers: Vec<NodeId>,
-    /// Where each node listens for the others, this one included.
+    /// The peer address of each node, including this one.
     pub peers: BTreeMap<NodeId, SocketAddr>,
-    /// The folder for what must survive a restart.
+    /// The directory for persistent state.
     pub data: PathBuf,
-    /// The seed of the core's own randomness. The incarnation is mixed in, so that each life has its own.
+    /// The seed of the core's RNG. The incarnation is mixed in, so that each incarnation has its own seed.
     pub seed: u64,
     /// How fast the node's clock runs.
     pub clock_rate: ClockRate,
-    /// The socket at which orders to bend it are taken, and orders to lie, if any are.
+    /// The control socket for clock skew and Byzantine mode, if any.
     pub clock_control: Option<PathBuf>,
     /// The protocol's own settings.
     pub options: O,
-    /// A bug planted into the objects that it replicates.
+    /// A mutant of the replicated objects.
     pub mutant: Option<Mutant>,
 }
 
@@ -113,7 +112,7 @@ pub struct Sockets {
 /// read and restored, just before the first client is served.
 ///
 /// # Errors
-/// If its folder or log cannot be used, or it must not go on.
+/// If its directory or log cannot be used, or it cannot continue safely.
 pub async fn serve<P: Hosted + 'static>(
     config: Config<P::Options>,
     sockets: Sockets,
@@ -205,7 +204,7 @@ async fn serve_with<P: Hosted + 'static, S: Service<P>>(
     result
 }
 
-/// A seed for each node and life out of the one of the cluster (the finaliser of SplitMix64).
+/// Derives the seed of a node and incarnation from the cluster's seed (the SplitMix64 finalizer).
 fn incarnation_seed(seed: u64, id: NodeId, incarnation: u64) -> u64 {
     let mut mixed = seed ^ (u64::from(id.0) << 48) ^ incarnation.wrapping_mul(0x9E37_79B9_7F4A_7C15);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -275,7 +274,7 @@ pub fn run<P: Hosted + 'static>(args: &NodeArgs) -> Result<(), NodeError> {
     run_with::<P, _>(args, of_protocol, Lines::of::<P>(mutant))
 }
 
-/// The same for any service, which begins with this state. A planted bug `of_protocol` is none of the service.
+/// The same for any service, with this initial state. A mutant `of_protocol` does not belong to the service.
 pub(crate) fn run_with<P: Hosted + 'static, S: Service<P>>(
     args: &NodeArgs,
     of_protocol: Option<&str>,

@@ -1,4 +1,4 @@
-//! Carrying out effects: at the state machine, and towards the clients of this node.
+//! Executes effects on the state machine, and sends replies to this node's clients.
 
 use splitbrain_consensus::{Effect, Refusal, RequestId};
 use splitbrain_service::wire::{ErrorCode, ReplyBody, Served};
@@ -9,7 +9,7 @@ use crate::serve::NodeError;
 use crate::services::{Requester, Service};
 
 impl<P: Hosted, S: Service<P>> Host<P, S> {
-    /// Carries effects out in their order. Returns whether that gave the core something new.
+    /// Executes effects in order. Returns whether that gave the core new input.
     pub(super) fn effects(&mut self, effects: Vec<Effect>) -> Result<bool, NodeError> {
         if effects.is_empty() {
             return Ok(false);
@@ -67,8 +67,8 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         Ok(fed)
     }
 
-    /// Reads for a client of this node, or for the core where it asks for another node's client. Returns whether
-    /// the core was given the result.
+    /// Reads for a client of this node, or for the core on behalf of another node's client. Returns whether the result
+    /// was passed to the core.
     fn read(&mut self, id: RequestId, query: &[u8], served: Served) -> bool {
         let result = self.state.query(query);
         if id.node != self.me || P::TAKES_RESULTS {
@@ -81,7 +81,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         false
     }
 
-    /// Ends a request of this node's present life, and of no other.
+    /// Closes a request, if it belongs to this node's current incarnation.
     fn close(&mut self, id: RequestId) -> Option<Requester> {
         let ours = id.node == self.me && id.incarnation == self.incarnation;
         if ours { self.pending.close(id.seq) } else { None }

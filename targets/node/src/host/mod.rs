@@ -2,15 +2,15 @@
 //!
 //! Where each duty of the contract is met:
 //! 1. clock: [`Host::run`] first takes what has arrived, and [`Host::turn`] then reads the clock and ticks;
-//! 2. ready: [`Host::turn`] takes and carries out one `ready` after each batch of inputs;
+//! 2. ready: [`Host::turn`] takes and executes one `ready` after each batch of inputs;
 //! 3. order: records go to the one log thread in the order of their position, and [`Host::persisted`] releases
 //!    held messages only up to the position that the thread reports;
 //! 4. persisted: [`Host::persisted`] alone says so, after that report;
 //! 5. effects: `effects` works them off in order.
 //!
-//! Within a batch, messages of peers are fed before requests of clients (they are concurrent, so any order is
-//! right). Only peers and time change a core's role and term: a read that is served at once is therefore answered
-//! with the very role and term in which it was served.
+//! Within a batch, peer messages are processed before client requests (they are concurrent, so any order is correct).
+//! Only peers and time change a core's role and term, so a read that is served immediately reports exactly the role and
+//! term in which it was served.
 
 mod effects;
 
@@ -42,7 +42,7 @@ const MAX_BATCH: usize = 1024;
 /// How many batches may wait for the disk before the node stops taking inputs.
 const MAX_UNPERSISTED: u64 = 1024;
 
-/// What reaches the core from outside.
+/// An external input to the core.
 pub(crate) enum Input {
     Peer {
         from: NodeId,
@@ -62,12 +62,12 @@ pub(crate) struct Host<P: Protocol, S> {
     core: P,
     state: S,
     timers: Timers,
-    /// What the core had applied when the state machine had last carried out all that it wanted.
+    /// The core's applied version when the state machine had last executed all effects.
     executed: Version,
     pending: Pending,
     clock: ShellClock,
     byzantine: ByzantineMode,
-    /// What it has said, if it lies.
+    /// The state of message forging in Byzantine mode.
     traitor: Traitor<P::Message>,
     peers: Outbound,
     wal: Writer<P::Record>,
@@ -78,9 +78,9 @@ pub(crate) struct Host<P: Protocol, S> {
     submitted: u64,
     /// The position up to which the log has reported.
     persisted: u64,
-    /// What was last logged of the core's status.
+    /// The core's status when it was last logged.
     logged_status: Option<(Role, u64, Option<NodeId>)>,
-    /// Tells those who watch the state machine what it has applied.
+    /// Publishes the applied version to the watchers of the state machine.
     applied: watch::Sender<Version>,
     /// Whether responses omit digests, and report every term as 0.
     pub(crate) is_plain: bool,
@@ -124,7 +124,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         self.applied.subscribe()
     }
 
-    /// Carries out what the core wanted from its start: with it, the state machine is what it was.
+    /// Executes the core's initial effects, which restore the state machine.
     ///
     /// # Errors
     /// If the persisted snapshot cannot be restored.
@@ -229,7 +229,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         Ok(())
     }
 
-    /// Takes note of what the log reports: releases the messages that waited for it, and tells the core.
+    /// Handles the log's progress: releases the messages that waited for it, and notifies the core.
     fn persisted(&mut self, now: Instant) -> Result<(), NodeError> {
         let position = match &*self.progress.borrow_and_update() {
             Progress::Persisted(position) => *position,
@@ -299,7 +299,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         }
     }
 
-    /// Names a request that the core shall answer, or refuses it where too many are open.
+    /// Assigns an id to a request for the core, or rejects it if too many are pending.
     fn open(&mut self, requester: Requester, now: Instant) -> Option<RequestId> {
         if self.pending.is_full() {
             let body = ReplyBody::error(
@@ -317,7 +317,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         })
     }
 
-    /// Takes the core's output and carries it out, and again where that gave the core an answer it waited for.
+    /// Takes and executes the core's output, and repeats if that gave the core a result that it was waiting for.
     fn execute(&mut self, now: Instant) -> Result<(), NodeError> {
         loop {
             let Ready {

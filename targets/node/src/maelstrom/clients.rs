@@ -16,7 +16,7 @@ use super::Event;
 use super::settings::SHARED_DIR;
 use super::translate::{Encoding, Translated, translate_request, translate_response};
 
-/// Where the responses for a client go, and in which form.
+/// The destination and format of a client's responses.
 pub(super) struct Client {
     node: NodeId,
     encoding: Encoding,
@@ -35,8 +35,8 @@ impl Client {
     }
 }
 
-/// A client number that is new in all lives of all nodes, so that a late response is never taken for that to another request. The
-/// length of a file counts the clients of this node.
+/// A client number that is unique across all nodes and incarnations, so that a late response is never matched to
+/// another request. The length of a file counts this node's clients.
 fn new_number(me: NodeId, nodes: usize) -> io::Result<u64> {
     let path = Path::new(SHARED_DIR).join(format!("clients-{}", me.0));
     let mut file = File::options().create(true).append(true).open(path)?;

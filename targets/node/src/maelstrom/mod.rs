@@ -78,7 +78,7 @@ pub struct MaelstromArgs {
     program: Vec<String>,
 }
 
-/// What happens to a host.
+/// An input to a host.
 enum Event {
     FromProgram(String),
     OutputClosed,

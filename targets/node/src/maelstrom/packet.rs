@@ -1,4 +1,4 @@
-//! A message on its way. Its body is never rewritten, so numbers of any size stay exact.
+//! A message in transit. Its body is never rewritten, so numbers of any size remain exact.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! What the runner tells all hosts of a run, through a file in the sandbox.
+//! The settings that the runner passes to all hosts of a run, through a file in the sandbox.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Between the client protocol and the messages of Maelstrom's workloads: what the program need not know is answered, added or
-//! left out here.
+//! Translates between the client protocol and Maelstrom's workload messages. Requests and fields that the program does
+//! not need to know are handled here.
 
 use serde_json::{Map, Value, json};
 use splitbrain_consensus::{NodeId, Version};
@@ -7,15 +7,15 @@ use splitbrain_service::wire::{
     ErrorCode, Rejected, Reply, ReplyBody, Request, RequestBody, Served, decode_request, encode_reply,
 };
 
-/// What to do with a client's request.
+/// The translation of a client's request.
 pub(super) enum Translated {
     /// Hand it to the program, in these words.
     Program(Map<String, Value>, Encoding),
-    /// Answer by this line.
+    /// Respond with this line.
     Host(Vec<u8>),
 }
 
-/// In which words the program's answer is told to the client.
+/// The format in which the program's response is sent to the client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Encoding {
     /// Those of registers, completed by what the client protocol has besides.
@@ -25,10 +25,10 @@ pub(super) enum Encoding {
     Own,
 }
 
-/// What requests of other workloads have for systems that are none of Maelstrom's.
+/// The fields that requests of other workloads carry for non-Maelstrom systems.
 const EXTRA_FIELDS: [&str; 2] = ["workload", "read_mode"];
 
-/// What answers say here of who gave them. A program may mean something else by these.
+/// The response fields that identify the serving node. A program may use these names for other purposes.
 const SERVED: [&str; 5] = ["node", "role", "term", "epoch", "incarnation"];
 
 /// A client's line at node `me`.
@@ -71,7 +71,7 @@ pub(super) fn translate_request(line: &[u8], me: NodeId) -> Translated {
     Translated::Program(body, Encoding::Registers)
 }
 
-/// The line for a client out of the program's answer at node `me`. Such answers have no versions.
+/// Translates the response of the program at node `me` to a line for the client. These responses have no versions.
 pub(super) fn translate_response(me: NodeId, body: &Map<String, Value>, encoding: Encoding) -> Vec<u8> {
     let field = |name: &str| body.get(name).unwrap_or(&Value::Null);
     let version = Version(0);
@@ -115,7 +115,7 @@ pub(super) fn translate_response(me: NodeId, body: &Map<String, Value>, encoding
 
 fn line_of(me: NodeId, reply: &Reply) -> Vec<u8> {
     let mut line = Vec::new();
-    // Clients know their answers by the number, not by their own name.
+    // Clients match responses by message id, not by their own name.
     encode_reply(&mut line, me, "client", reply);
     line
 }

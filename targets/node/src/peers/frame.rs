@@ -21,11 +21,11 @@ const VERSION: u32 = 3;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Hello {
     version: u32,
-    /// Who sends on this connection.
+    /// The sender on this connection.
     pub(super) from: NodeId,
     /// Whom it believes to have reached.
     pub(super) to: NodeId,
-    /// The life of the sender.
+    /// The sender's incarnation.
     pub(super) incarnation: Incarnation,
     /// Which of the sender's connections to this peer it is, from 0.
     pub(super) lane: usize,

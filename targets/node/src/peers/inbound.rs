@@ -14,17 +14,18 @@ use tokio_util::sync::CancellationToken;
 use super::frame::{FrameReader, Hello};
 use crate::host::Input;
 
-/// How long a connection may take to say who it is.
+/// The time within which a peer must identify itself.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait when the system has no descriptor left for a connection.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// The newest connection of each peer and lane: an older one, perhaps of an earlier life, ends when a newer one begins.
+/// The newest connection of each peer and lane. An older one, possibly from an earlier incarnation, is closed when a
+/// newer one opens.
 #[derive(Default)]
 struct Newest(Mutex<BTreeMap<(NodeId, usize), (Incarnation, CancellationToken)>>);
 
 impl Newest {
-    /// Ends the peer's earlier connection, unless that is of a later life. The token ends the new one.
+    /// Closes the peer's previous connection, unless that is from a later incarnation. The token cancels the new one.
     fn replace(&self, hello: &Hello) -> Option<CancellationToken> {
         let mut newest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let lane = (hello.from, hello.lane);
@@ -40,7 +41,7 @@ impl Newest {
     }
 }
 
-/// Accepts connections of `peers` for ever, and hands what arrives on them to `inputs`, with its sender.
+/// Accepts connections from `peers` forever, and forwards their messages to `inputs`, with the sender.
 pub(crate) async fn accept_peers(
     listener: TcpListener,
     me: NodeId,

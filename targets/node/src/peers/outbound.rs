@@ -24,18 +24,18 @@ const STALE_AFTER: Duration = Duration::from_millis(100);
 /// The waits after a refused attempt to connect: the first, and the longest.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 const BACKOFF_MAX: Duration = Duration::from_millis(200);
-/// How long an attempt may take, and so how long after the end of a partition a connection is back. The kernel
-/// repeats a lost SYN only after a second; giving up sooner and trying anew is what makes healing prompt. Longer
-/// round trips than this are not supported.
+/// The timeout of a connection attempt, which bounds the time to reconnect after a partition heals. The kernel
+/// retransmits a lost SYN only after a second, so retrying sooner speeds up recovery. Longer round trips are not
+/// supported.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
-/// A connection on which something sent stays unacknowledged for so long is given up (`TCP_USER_TIMEOUT`). Across
-/// a partition that drops packets silently, TCP would instead double its retransmission timeout up to minutes and
-/// go on waiting long after the partition has healed.
+/// A connection is closed if sent data remains unacknowledged for this long (`TCP_USER_TIMEOUT`). Across a partition
+/// that drops packets silently, TCP would otherwise double its retransmission timeout up to minutes, and keep waiting
+/// long after the partition has healed.
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(1);
 /// The same for a peer that acknowledges and does not read.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What this node sends to the others.
+/// This node's outgoing connections.
 pub(crate) struct Outbound {
     links: BTreeMap<NodeId, Lanes>,
 }
@@ -122,7 +122,7 @@ struct Link {
 }
 
 impl Link {
-    /// Connects, sends, and connects anew, until the node drops its end of the queue.
+    /// Connects, sends and reconnects, until the node drops its end of the queue.
     async fn run(mut self) {
         let mut backoff = BACKOFF_MIN;
         while !self.messages.is_closed() {
@@ -154,7 +154,7 @@ impl Link {
         }
     }
 
-    /// Sends what is queued until the connection breaks. `Ok` when the node has dropped its end of the queue.
+    /// Sends queued messages until the connection fails. Returns `Ok` when the node has dropped its end of the queue.
     async fn send_all(&mut self, mut stream: TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let millis = u32::try_from(UNACKNOWLEDGED_MAX.as_millis()).expect("about a second");
@@ -174,7 +174,7 @@ impl Link {
                         return Ok(());
                     }
                 }
-                // The other end never sends here: this tells at once that it closed, or that TCP gave up.
+                // The peer never sends on this connection, so the read immediately detects a close or a TCP timeout.
                 read = responses.read(&mut nothing) => {
                     read?;
                     return Err(io::Error::new(io::ErrorKind::ConnectionReset, "closed by the peer"));

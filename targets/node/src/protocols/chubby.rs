@@ -11,8 +11,8 @@ impl Hosted for Chubby {
     /// The wire has no word of its own for epochs of a master.
     const ERA: fn(u64) -> Era = Era::Term;
 
-    /// Short leases beside long ones, so that sessions expire now and then, and outlast many a fail-over; and cells whose members soon need
-    /// a snapshot. The lock-delay stays: what a lock alone protects depends on it.
+    /// Short and long leases, so that sessions sometimes expire and often outlast a failover, and cells whose members
+    /// soon need a snapshot. The lock-delay is not varied, because data that only a lock protects depends on it.
     fn simulated_options(pick: Pick<'_>, _rate: u32, drift_ppm: u64) -> Vec<(&'static str, u64)> {
         let timeout_ms = pick(&[60, 100, 200]);
         vec![

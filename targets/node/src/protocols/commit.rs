@@ -10,8 +10,8 @@ impl<const PHASES: u8> Hosted for AtomicCommit<PHASES> {
     const HAS_SESSIONS: bool = false;
     const ERA: fn(u64) -> Era = Era::Term;
 
-    /// Checkpoints every few transactions, and coordinators that give up early. Nobody is taken to be gone before a message and its answer
-    /// can have come: 3PC promises nothing then.
+    /// Checkpoints every few transactions, and short coordinator timeouts. No timeout is shorter than a round trip,
+    /// because 3PC gives no guarantee in that case.
     fn simulated_options(pick: Pick<'_>, _rate: u32, drift_ppm: u64) -> Vec<(&'static str, u64)> {
         vec![
             ("patience-ms", pick(&[80, 200, 400])),

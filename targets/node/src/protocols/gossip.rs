@@ -8,11 +8,11 @@ use super::{Hosted, Pick};
 impl Hosted for Gossip {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Local;
     const HAS_SESSIONS: bool = false;
-    /// Nobody leads, so the number is always 0.
+    /// There is no leader, so the number is always 0.
     const ERA: fn(u64) -> Era = Era::Term;
 
-    /// Rumours that reach nobody, few or all, so that anti-entropy has much to do or little; small messages, so that pieces are met;
-    /// and logs that are soon rewritten.
+    /// Rumors that reach no, few or all nodes, to vary the work of anti-entropy; small messages, to exercise chunking;
+    /// and frequent log rewrites.
     fn simulated_options(pick: Pick<'_>, _rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {
         vec![
             ("anti-entropy-ms", pick(&[20, 100, 400])),

@@ -1,4 +1,5 @@
-//! Which protocols a node can run, by name: each is a file here that says what the shell must know of it, and a line below.
+//! The protocols that a node can run, by name. Each has a module here with the details that the shell needs, and an
+//! entry below.
 
 mod chubby;
 mod commit;
@@ -31,13 +32,13 @@ use crate::services;
 /// Chooses one of several values.
 pub type Pick<'a> = &'a mut dyn FnMut(&[u64]) -> u64;
 
-/// What hosts must know of a protocol beyond the contract.
+/// The details of a protocol that hosts need beyond the contract.
 pub trait Hosted: Protocol<Options: Configurable> {
     /// The read mode of a client that names none.
     const DEFAULT_READ_MODE: Self::ReadMode;
 
-    /// Whether a connection is a session, whose requests take effect in the order in which they were sent: each is
-    /// given to the core when the one before it is answered.
+    /// Whether a connection is a session, whose requests take effect in the order in which they were sent. Each is
+    /// passed to the core after the previous one has completed.
     const HAS_SESSIONS: bool;
 
     /// Over how many connections the messages to each peer are spread. A packet that is lost or late holds up all behind it on its own
@@ -52,7 +53,7 @@ pub trait Hosted: Protocol<Options: Configurable> {
         Self::Options::default()
     }
 
-    /// Reads the protocol's settings from the command line: a planted bug, and `key=value` pairs.
+    /// Parses the protocol's settings from the command line: a mutant, and `key=value` pairs.
     ///
     /// # Errors
     /// A sentence for the user that names what is unknown and lists what is known.
@@ -93,9 +94,9 @@ pub trait Hosted: Protocol<Options: Configurable> {
     }
 }
 
-/// What is done with one of the protocols, whichever it is.
+/// An operation that is generic over the protocol.
 pub trait ForProtocol {
-    /// What comes of it.
+    /// The operation's result.
     type Output;
     /// Does it.
     fn with<P: Hosted + Simulated + 'static>(self) -> Self::Output;
@@ -140,7 +141,8 @@ impl ForProtocol for Run<'_> {
     }
 }
 
-/// Runs the node of the protocol that the arguments name, or of a service that has one of its own, until the process is told to end.
+/// Runs a node of the protocol that the arguments name, or of a service with its own protocol, until the process
+/// receives a termination signal.
 ///
 /// # Errors
 /// If the arguments make no sense, the node cannot start, or it must not go on.

@@ -11,8 +11,8 @@ impl Hosted for Paxos {
     /// The wire has no word of its own for ballots.
     const ERA: fn(u64) -> Era = Era::Term;
 
-    /// Little patience beside much: on a slow network candidates then outbid each other. Small limits, so that full windows,
-    /// full messages and pieces of snapshots are met.
+    /// Short and long timeouts, so that candidates compete on a slow network. Small limits, to exercise full windows,
+    /// full messages and snapshot chunks.
     fn simulated_options(pick: Pick<'_>, _rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {
         let timeout_ms = pick(&[60, 100, 200]);
         vec![

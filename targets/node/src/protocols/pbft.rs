@@ -11,8 +11,8 @@ impl Hosted for Pbft {
     /// The wire has no word of its own for views.
     const ERA: fn(u64) -> Era = Era::Term;
 
-    /// Little patience beside much: views then change while requests are under way. Checkpoints often, so that water marks and the
-    /// transfer of states are met, and small messages.
+    /// Short and long timeouts, so that views change while requests are in flight. Frequent checkpoints, to exercise
+    /// water marks and state transfer, and small messages.
     fn simulated_options(pick: Pick<'_>, _rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {
         vec![
             ("patience-ms", pick(&[100, 200, 300])),

@@ -5,7 +5,7 @@ use splitbrain_service::wire::Era;
 
 use super::{Hosted, Pick};
 
-/// Impatient nodes beside patient ones, and logs that are soon written anew.
+/// Short and long timeouts, and frequent log rewrites.
 fn simulated_options(pick: Pick<'_>) -> Vec<(&'static str, u64)> {
     vec![
         ("repeat-after-ms", pick(&[20, 100])),

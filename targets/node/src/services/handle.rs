@@ -23,7 +23,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 pub(crate) struct NodeHandle {
     /// The node.
     pub(crate) me: NodeId,
-    /// What reaches the core.
+    /// The core's input queue.
     pub(crate) inputs: mpsc::Sender<Input>,
     applied: watch::Receiver<Version>,
 }
@@ -33,7 +33,7 @@ impl NodeHandle {
         Self { me, inputs, applied }
     }
 
-    /// Asks, and awaits the answer. `None` where the node stops.
+    /// Submits a request and awaits the reply. Returns `None` if the node is stopping.
     pub(crate) async fn submit(&self, request: ClientRequest) -> Option<CoreReply> {
         let (task, receiver) = oneshot::channel();
         let requester = Requester::Task(task);
@@ -44,7 +44,7 @@ impl NodeHandle {
         receiver.await.ok()
     }
 
-    /// What is from now on told of everything that is applied: look first, then wait for a change.
+    /// A receiver that is notified of everything applied from now on. Query first, then wait for a change.
     pub(crate) fn applied(&self) -> watch::Receiver<Version> {
         let mut applied = self.applied.clone();
         applied.mark_unchanged();
@@ -52,7 +52,7 @@ impl NodeHandle {
     }
 }
 
-/// Accepts clients for ever, and lets each be served by a task of its own.
+/// Accepts clients forever, and serves each in its own task.
 pub(crate) async fn accept<F>(listener: TcpListener, serve: impl Fn(TcpStream) -> F)
 where
     F: Future<Output = io::Result<()>> + Send + 'static,

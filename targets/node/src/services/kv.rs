@@ -60,7 +60,7 @@ async fn serve(stream: TcpStream, handle: NodeHandle) -> io::Result<()> {
     connection.await.map_err(io::Error::other)
 }
 
-/// The body of an answer: whole, or the lines of a watch as they come.
+/// A response body: complete, or the streamed lines of a watch.
 enum Reply {
     Complete(Full<Bytes>),
     Lines(mpsc::Receiver<Bytes>),
@@ -173,7 +173,7 @@ async fn respond(handle: NodeHandle, request: Request<Incoming>) -> Response<Rep
     }
 }
 
-/// Asks until there is a leader to serve it. Only what certainly had no effect is asked again.
+/// Retries until a leader serves the request. Only attempts that definitely had no effect are retried.
 async fn execute(handle: &NodeHandle, request: impl Fn() -> ClientRequest) -> Response<Reply> {
     let deadline = Instant::now() + LEADER_WITHIN;
     loop {
@@ -207,7 +207,7 @@ async fn execute(handle: &NodeHandle, request: impl Fn() -> ClientRequest) -> Re
     }
 }
 
-/// What this node has applied, as it is.
+/// Queries this node's applied state, which may be stale.
 async fn query_local(handle: &NodeHandle, query: &Query) -> Option<(Header, Answer)> {
     let core_reply = handle.submit(ClientRequest::LocalQuery(query.encode())).await?;
     match core_reply.payload {
@@ -216,7 +216,7 @@ async fn query_local(handle: &NodeHandle, query: &Query) -> Option<(Header, Answ
     }
 }
 
-/// Tells changes, as they are applied here, until the client leaves.
+/// Streams changes as this node applies them, until the client disconnects.
 async fn watch(
     handle: NodeHandle,
     (key, end): (Vec<u8>, Vec<u8>),

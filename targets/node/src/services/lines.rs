@@ -9,14 +9,14 @@ use super::{NodeHandle, Service};
 use crate::clients::{Capabilities, accept_clients};
 use crate::protocols::Hosted;
 
-/// Registers and objects, with what this node's clock says of their locks.
+/// Registers and objects, with their lock leases as timed by this node's clock.
 pub(crate) struct Lines {
     state: Registers,
     leases: Leases,
 }
 
 impl Lines {
-    /// Nothing yet, with a planted bug if there is one, for a core of the protocol `P`.
+    /// An empty state, with an optional mutant, for a core of the protocol `P`.
     pub(crate) fn of<P: Hosted>(mutant: Option<Mutant>) -> Self {
         Self {
             state: Registers::with(mutant).overtaken(!P::APPLIES_IN_ORDER),
@@ -50,7 +50,7 @@ impl<P: Hosted + 'static> Service<P> for Lines {
         accept_clients(clients, handle, Capabilities::of::<P>())
     }
 
-    /// Whoever acquires a lock says whether the lease of its holder has ended.
+    /// An acquire command records whether the holder's lease has expired.
     fn complete(&mut self, command: Vec<u8>, now: Time) -> Vec<u8> {
         let acquires = |steps: &[Step]| steps.iter().any(|step| matches!(step, Step::Acquire { .. }));
         match Command::decode(&command) {

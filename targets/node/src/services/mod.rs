@@ -1,5 +1,4 @@
-//! What a node replicates, and what its clients speak: each service is a state machine and a way to listen, and the host knows no more
-//! of it.
+//! The replicated state and the client protocol. To the host, a service is only a state machine and a listener.
 
 mod handle;
 mod kv;
@@ -29,7 +28,7 @@ pub(crate) trait Service<P: Hosted>: StateMachine + Send + 'static {
     /// Whether it ever has [timers](Self::timers).
     const HAS_TIMERS: bool;
 
-    /// Serves clients for ever.
+    /// Serves clients forever.
     fn listen(clients: TcpListener, handle: NodeHandle) -> impl Future<Output = ()> + Send + 'static;
 
     /// Completes a command of a client of this node by what the replicated state cannot know, such as the time.
@@ -43,7 +42,7 @@ pub(crate) trait Service<P: Hosted>: StateMachine + Send + 'static {
         None
     }
 
-    /// What is to happen when some time has passed, if nothing happens before: that a lease ends, or a session.
+    /// The commands to propose after a delay, unless the state changes first: the expiry of a lease or session.
     fn timers(&self) -> Vec<Timer> {
         Vec::new()
     }
@@ -64,7 +63,7 @@ pub(crate) fn run_named(args: &NodeArgs) -> Option<Result<(), NodeError>> {
     })
 }
 
-/// The planted bug of this name, among those of a service.
+/// Finds a service's mutant by name.
 fn find_mutant<M: Copy>(name: Option<&str>, known: &[Planted<M>]) -> Result<Option<M>, NodeError> {
     let found = name.map(|name| Planted::named(known, name)).transpose();
     found.map_err(|error: UnknownMutant| {

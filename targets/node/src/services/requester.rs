@@ -1,4 +1,4 @@
-//! Whoever waits for an answer of the core or its host.
+//! The recipient of a reply from the core or its host.
 
 use splitbrain_consensus::NodeId;
 use splitbrain_service::wire::{ReplyBody, Served};
@@ -6,37 +6,37 @@ use tokio::sync::oneshot;
 
 use crate::clients::{Outbox, ReplyTo};
 
-/// What is told to a task that asked.
+/// The reply to a task's request.
 #[derive(Debug)]
 pub(crate) struct CoreReply {
-    /// Who served it, and where that node stood.
+    /// The node that served it, and that node's status.
     pub(crate) served: Served,
-    /// The answer.
+    /// The content of the reply.
     pub(crate) payload: Payload,
 }
 
-/// An answer.
+/// The content of a reply.
 #[derive(Debug)]
 pub(crate) enum Payload {
-    /// Of the state machine, in its own encoding.
+    /// The state machine's result, in its own encoding.
     Result(Vec<u8>),
-    /// Of the host, or why there is no result.
+    /// The host's reply, or the reason why there is no result.
     Host(ReplyBody),
 }
 
-/// Whoever waits for the answer to a request.
+/// The party that waits for the reply to a request.
 #[derive(Debug)]
 pub(crate) enum Requester {
     /// A client that speaks lines.
     Line(ReplyTo),
-    /// A task that speaks with a client in another way. Where it has gone, so has the client.
+    /// A task that serves a client over another protocol. If the task has ended, the client has disconnected.
     Task(oneshot::Sender<CoreReply>),
-    /// Nobody: the node itself wants it done.
+    /// The node itself, which needs no reply.
     Internal,
 }
 
 impl Requester {
-    /// Tells what the state machine answered.
+    /// Sends the state machine's result.
     pub(crate) fn result(self, me: NodeId, served: Served, result: &[u8]) {
         match self {
             Self::Line(reply_to) => reply_to.reply(me, served, reply_to.body(result)),
@@ -45,7 +45,7 @@ impl Requester {
         }
     }
 
-    /// Tells what the host answers, or that there will be no result.
+    /// Sends the host's reply, or an error if there will be no result.
     pub(crate) fn reply(self, me: NodeId, served: Served, body: ReplyBody) {
         match self {
             Self::Line(reply_to) => reply_to.reply(me, served, body),
@@ -54,7 +54,7 @@ impl Requester {
         }
     }
 
-    /// Whether the answer goes to this connection.
+    /// Whether the reply goes to this connection.
     pub(crate) fn is_at(&self, outbox: &Outbox) -> bool {
         matches!(self, Self::Line(reply_to) if reply_to.outbox.is(outbox))
     }

@@ -1,5 +1,5 @@
-//! Leases and sessions end by a command like any other, which the leader proposes when its clock says so. The replicas' own clocks
-//! decide nothing: all end the lease at the same place in the order of commands.
+//! Leases and sessions expire through an ordinary command, which the leader proposes according to its clock. The
+//! followers' clocks have no influence, so all replicas expire the lease at the same position in the command order.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ const CHECK_INTERVAL_US: u64 = 50_000;
 /// After how long what was due is proposed again, if it still is: the first proposal may have been lost.
 const RETRY_AFTER_US: u64 = 1_000_000;
 
-/// A command that is to be carried out when it was wanted for some time.
+/// A command to execute once it has been requested for a given time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Timer {
     /// The command. It names the moment from which on time counts, as by the version of the last renewal: so it is another one after the
@@ -33,7 +33,7 @@ impl Timers {
         self.next_check
     }
 
-    /// Forgets all: whoever leads next lets each run for its whole time, as etcd does.
+    /// Clears all timers. The next leader restarts each with its full duration, as etcd does.
     pub(crate) fn stop(&mut self) {
         self.due_at.clear();
     }
@@ -77,7 +77,7 @@ mod tests {
         assert!(due(vec![timer(1)], 1_000).is_empty());
         assert!(due(vec![timer(1), timer(2)], 1_099).is_empty());
         assert_eq!(due(vec![timer(1), timer(2)], 1_100), [[1]]);
-        // The lease was renewed, or is gone: so its time begins anew.
+        // The lease was renewed or removed, so its timer restarts.
         assert_eq!(due(vec![timer(2)], 1_199), [[2]]);
         assert!(due(vec![timer(1)], 1_200).is_empty());
     }

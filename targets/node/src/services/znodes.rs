@@ -16,11 +16,11 @@ use tokio::task::JoinSet;
 use super::{CoreReply, NodeHandle, Payload, Service, Timer, accept};
 use crate::clients::ClientRequest;
 
-/// The longest silence after which a session ends, as the real one is told by the runs of this program.
+/// The maximum session timeout, which is the one that Splitbrain configures for the real server.
 const TIMEOUT_MS_MAX: u32 = 60_000;
-/// A session that is heard of is renewed so often within its time.
+/// The number of times that an active session is renewed within its timeout.
 const RENEWALS: u32 = 3;
-/// The command of four letters that asks where a server stands.
+/// The four-letter command that requests a server's status.
 const STATUS: &[u8] = b"srvr";
 
 impl Service<Zab> for Znodes {
@@ -30,7 +30,8 @@ impl Service<Zab> for Znodes {
         accept(clients, move |stream| serve(stream, handle.clone()))
     }
 
-    /// Something may have been heard of a session after its last renewal, for as long as lies between two: so much later it ends.
+    /// A session may have been active for up to one renewal interval after its last renewal, so its expiry is delayed
+    /// by that interval.
     fn timers(&self) -> Vec<Timer> {
         let expire = |(session, heard, timeout_ms): (_, _, u32)| {
             let timeout_us = u64::from(timeout_ms) * 1000;
@@ -78,8 +79,8 @@ async fn serve(mut stream: TcpStream, handle: NodeHandle) -> io::Result<()> {
     session.run(stream, frames).await
 }
 
-/// Begins a session, or goes on with one: nothing where that has ended. `None` closes the connection, as a server does that is behind what
-/// the client has seen, or serves nobody.
+/// Starts or resumes a session. The inner option is `None` if the session has expired. The outer `None` closes the
+/// connection, as a server does if it is behind the client or is not serving.
 async fn begin(handle: &NodeHandle, connect: Connect) -> Option<Option<u64>> {
     let last_seen = connect.last_seen;
     let admitted = handle.submit(ClientRequest::Connect { last_seen }).await?;
@@ -101,7 +102,8 @@ async fn begin(handle: &NodeHandle, connect: Connect) -> Option<Option<u64>> {
     }
 }
 
-/// Asks the state machine. `None` where there is no result, whatever the reason: the real server then closes the connection.
+/// Submits a request to the state machine. Returns `None` if there is no result for any reason, in which case the real
+/// server closes the connection.
 async fn execute(handle: &NodeHandle, request: ClientRequest) -> Option<Answer> {
     match handle.submit(request).await?.payload {
         Payload::Result(result) => Answer::decode(&result),
@@ -156,7 +158,7 @@ impl Session {
         }
     }
 
-    /// Lets all know that something was heard of the session, if that is some time ago. Nothing waits for it.
+    /// Replicates that the session is active, unless that was done recently. Does not wait for the result.
     fn renew(&mut self) {
         if self.renewed.elapsed() < self.renew_every {
             return;
@@ -169,7 +171,8 @@ impl Session {
         });
     }
 
-    /// The bytes that answer a request, behind the events that it must not overtake. `None` where the connection is to be closed.
+    /// The encoded response to a request, preceded by the events that it must not overtake. Returns `None` if the
+    /// connection must be closed.
     async fn respond(&mut self, request: &Request) -> Option<Vec<u8>> {
         let read = |query: &Query, mode: &str| ClientRequest::Read {
             query: query.encode(),
@@ -222,7 +225,8 @@ impl Session {
         }
     }
 
-    /// What watches tell up to a version, or of all that is applied. `None` where the client was told too little for too long.
+    /// The watch events up to a version, or for everything applied. Returns `None` if the client has fallen too far
+    /// behind.
     async fn events(&mut self, until: Option<Version>) -> Option<Vec<u8>> {
         let mut changes = Vec::new();
         let mut seen = until;
@@ -244,7 +248,7 @@ impl Session {
     }
 }
 
-/// What is answered to who asks where the server stands, in the words of the real one.
+/// The response to a status request, in the real server's format.
 async fn status(handle: &NodeHandle) -> String {
     const SILENT: &str = "This ZooKeeper instance is not currently serving requests\n";
     let Some(CoreReply { served, payload }) = handle.submit(ClientRequest::Status).await else {

@@ -21,12 +21,12 @@ pub(super) const HEADER_BYTES: usize = 20;
 /// The longest record, in bytes. A snapshot is one record.
 pub(super) const MAX_RECORD_BYTES: usize = 256 * 1024 * 1024;
 
-/// Where the reading of a segment ended otherwise than at its end.
+/// The reason why reading stopped before the end of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Damage {
-    /// What follows `offset` was never synced, and only a part of it reached the disk.
+    /// The data after `offset` was never synced, and only part of it reached the disk.
     TornTail { offset: usize },
-    /// The header, or what lies at `offset`, was persisted and is unreadable now.
+    /// The header, or the record at `offset`, was persisted and is now unreadable.
     Corrupt { offset: usize },
 }
 
@@ -94,7 +94,7 @@ fn record_at(bytes: &[u8], offset: usize) -> Option<Range<usize>> {
     good.then_some(payload)
 }
 
-/// Where the first whole record begins after the bad one at `offset`, whose length cannot be trusted.
+/// The offset of the first intact record after the bad one at `offset`, whose length cannot be trusted.
 fn next_record(bytes: &[u8], offset: usize) -> Option<usize> {
     (offset + 1..bytes.len()).find(|&at| bytes[at..].starts_with(&MARKER) && record_at(bytes, at).is_some())
 }

@@ -15,11 +15,11 @@ pub enum WalError {
     /// The operating system refused.
     #[error("cannot {doing} {path}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         doing: &'static str,
-        /// On which file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// Something that was persisted cannot be read any more.
@@ -30,7 +30,7 @@ pub enum WalError {
     Corrupt {
         /// The segment.
         path: PathBuf,
-        /// Where in it, in bytes from its start.
+        /// The offset in the file, in bytes.
         offset: usize,
     },
     /// A record is sound but none of this protocol.
@@ -38,9 +38,9 @@ pub enum WalError {
     Foreign {
         /// The segment.
         path: PathBuf,
-        /// Where in it, in bytes from its start.
+        /// The offset in the file, in bytes.
         offset: usize,
-        /// What the decoder said.
+        /// The decoder's error.
         reason: postcard::Error,
     },
 }
@@ -55,7 +55,7 @@ impl WalError {
     }
 }
 
-/// The one live segment of a data folder, open for appending.
+/// The one live segment of a data directory, open for appending.
 #[derive(Debug)]
 pub struct Segment {
     dir: PathBuf,
@@ -66,8 +66,8 @@ pub struct Segment {
 }
 
 impl Segment {
-    /// Opens the log in `dir`, which exists, and reads all its records, oldest first. A torn tail is cut off,
-    /// and what an interrupted replacement left behind is removed. A folder without a log gets an empty one.
+    /// Opens the log in `dir`, which must exist, and reads all its records, oldest first. Truncates a torn tail, and
+    /// removes the leftovers of an interrupted replacement. Creates an empty log if there is none.
     ///
     /// # Errors
     /// If something that was persisted is unreadable, or the system refuses.
@@ -85,8 +85,8 @@ impl Segment {
             .open(&path)
             .map_err(WalError::io("open for appending", &path))?;
         match damage {
-            // What a killed process wrote and did not sync is read back from the page cache. From here on it counts
-            // as persisted, so it must be.
+            // Data that a killed process wrote without syncing is read back from the page cache. From now on it counts
+            // as persisted, so it must be synced.
             None => file.sync_all().map_err(WalError::io("sync", &path))?,
             Some(Damage::Corrupt { offset }) => return Err(WalError::Corrupt { path, offset }),
             Some(Damage::TornTail { offset }) => {
@@ -137,8 +137,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Replaces the whole log by `records`: after a crash at any moment either all of the old log is there or all
-    /// of the new one. What was appended and not flushed is part of the old one, and gone.
+    /// Atomically replaces the log with `records`: after a crash, either the old or the new log is complete. Records
+    /// that were appended but not flushed belong to the old log, and are discarded.
     ///
     /// # Errors
     /// If the system refuses.
@@ -187,7 +187,7 @@ fn segment_path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("wal-{number:010}.log"))
 }
 
-/// Makes the names in a folder durable.
+/// Makes the names in a directory durable.
 pub(crate) fn sync_dir(dir: &Path) -> Result<(), WalError> {
     File::open(dir)
         .and_then(|file| file.sync_all())

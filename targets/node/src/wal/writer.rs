@@ -1,5 +1,5 @@
-//! The thread that writes the log. What was queued while it wrote is written next, all of it in one piece and
-//! under one `fdatasync`: the busier the node, the more records share the cost of a sync (group commit).
+//! The log writer thread. Records that are queued during a write are written together next, with one `fdatasync`, so on
+//! a busier node more records share the cost of a sync (group commit).
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::segment::{Segment, WalError};
 
-/// What one [`Ready`](splitbrain_consensus::Ready) wants persisted.
+/// The records that one [`Ready`](splitbrain_consensus::Ready) requires to be persisted.
 #[derive(Debug)]
 pub struct Batch<R> {
     /// Reported once the batch and all before it are persisted.

@@ -1,4 +1,4 @@
-//! The services `kv` and `znodes` as their clients meet them, byte by byte: what the harness does not ask for.
+//! Tests the `kv` and `znodes` services at the wire level, for behavior that the harness does not exercise.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -71,7 +71,7 @@ fn post(addr: SocketAddr, path: &str, body: &Value) -> TcpStream {
     stream
 }
 
-/// The status and the body of its answer.
+/// Returns the status and body of the response.
 fn request_json(addr: SocketAddr, path: &str, body: &Value) -> (u16, Value) {
     let mut raw_response = String::new();
     post(addr, path, body).read_to_string(&mut raw_response).unwrap();
@@ -232,7 +232,7 @@ const SET_DATA: i32 = 5;
 const ANY_VERSION: [u8; 4] = (-1_i32).to_be_bytes();
 const NO_NODE: i32 = -101;
 
-/// Everybody may do everything, and the node stays.
+/// An open ACL, and the flags of a persistent node.
 fn open_and_persistent() -> Vec<u8> {
     let [one, all, persistent] = [1_i32, 31, 0].map(i32::to_be_bytes);
     [
@@ -271,7 +271,7 @@ fn a_watch_fires_before_its_client_sees_the_new_data() {
     let (xid, _, data) = watcher.reply();
     assert!(xid == 3 && data.starts_with(&text("new")));
 
-    // It tells once. What is asked next is answered by nothing else.
+    // The watch fires once, so no event precedes the next response.
     writer.request(3, SET_DATA, &[&text("/a"), &text("newer"), &ANY_VERSION]);
     assert_eq!(writer.reply().1, 0);
     watcher.request(4, GET_DATA, &[&text("/a"), &[0]]);

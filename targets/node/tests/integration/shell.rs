@@ -1,5 +1,5 @@
-//! The shell end to end: whole nodes over loopback, with a protocol small enough to leave no doubt whose fault a
-//! failure is.
+//! End-to-end tests of the shell: complete nodes over loopback, with a protocol so simple that any failure is the
+//! shell's.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -169,7 +169,7 @@ fn admin_requests_are_served() {
     );
 }
 
-/// What was acknowledged is there after a restart of all nodes, with and without a snapshot in the log.
+/// Acknowledged writes survive a restart of all nodes, with and without a snapshot in the log.
 fn restart_all(snapshot_every: u64) {
     let mut cluster = Cluster::started(3, snapshot_every);
     let mut client = cluster.client(NodeId(1));
@@ -214,7 +214,7 @@ fn a_write_blocks_until_a_stopped_node_returns() {
         }
         cluster.stop(NodeId(3)).unwrap();
         let id = client.send(RequestBody::Write { key: 1, value: 2 });
-        // The answer to the later request proves that the earlier one has none yet.
+        // The response to the later request proves that the earlier one is still pending.
         let status = client.call(RequestBody::Status);
         assert_ne!(status.in_reply_to, Some(id));
         fs::remove_dir_all(cluster.data(NodeId(3))).unwrap();
@@ -276,14 +276,14 @@ fn an_unwritable_log_stops_the_node() {
     let mut client = cluster.client(NodeId(1));
     write(&mut client, 7, 1);
     write(&mut client, 7, 2);
-    // The third write asks for a snapshot, which needs a new file.
+    // The third write triggers a snapshot, which needs a new file.
     fs::remove_dir_all(cluster.data(NodeId(1))).unwrap();
     client.send(RequestBody::Write { key: 7, value: 3 });
     let error = cluster.ended(NodeId(1)).unwrap_err();
     assert!(matches!(error, NodeError::Log(_)), "{error}");
 }
 
-/// The write must be persisted by two nodes and travel twice; a local read beside it would be answered first.
+/// The write must be persisted by two nodes and needs two hops, so a concurrent local read would complete first.
 #[test]
 fn in_a_session_a_read_sees_the_write_before_it_though_both_are_sent_at_once() {
     let cluster = Cluster::with_sessions(2);

@@ -1,5 +1,5 @@
-//! The state machines of `kv` and `znodes` on their protocols in the simulator: clients add to one number by reading it, and replacing it if
-//! nobody was faster. Whatever fails meanwhile, no addition is lost, and none counts twice.
+//! Runs the state machines of `kv` and `znodes` on their protocols in the simulator. Clients increment one number with
+//! a read and a compare-and-set. Under any faults, no addition may be lost or counted twice.
 
 use splitbrain_consensus::sim::{ClientOutcome, ClientRequest, Clients, SimConfig, Simulated, simulate};
 use splitbrain_consensus::{Refusal, StateMachine, Version};
@@ -126,7 +126,7 @@ impl Number for Znodes {
     }
 }
 
-/// What a client waits for.
+/// The response that a client is waiting for.
 #[derive(Clone, Copy)]
 enum Awaited {
     /// A number, since so many additions were acknowledged.
@@ -135,7 +135,7 @@ enum Awaited {
     Add,
 }
 
-/// What a client has read: a number at a version.
+/// The number that a client has read, with its version.
 type Seen<V> = Option<(u64, V)>;
 
 struct Adders<S: Number, M> {
@@ -143,7 +143,7 @@ struct Adders<S: Number, M> {
     /// For each client what it waits for, and what it has read.
     threads: Vec<(Awaited, Seen<S::Version>)>,
     acknowledged: u64,
-    /// Those of which nobody knows.
+    /// Indeterminate additions.
     unknown: u64,
     reads: u64,
     wrong: Option<String>,

@@ -18,7 +18,7 @@ const SHOWN_CHARS_MAX: usize = 200;
 /// The `msg_id` of the request that follows `init`.
 const GREETING_ID: u64 = 2;
 
-/// What the host has to send.
+/// A message that the host must send.
 #[derive(Debug)]
 pub(super) enum Output {
     Program(String),
@@ -78,7 +78,7 @@ impl Router {
         router
     }
 
-    /// The type of the request that the program has to answer before clients may connect.
+    /// The type of the request that the program must respond to before clients may connect.
     pub(super) fn awaited(&self) -> Option<&str> {
         match self.awaited {
             Awaited::Init => Some("init"),
@@ -271,7 +271,7 @@ impl Router {
     fn release_held(&mut self) {
         for packet in self.held.take().into_iter().flatten() {
             match client_number(&packet.dest) {
-                // No client has connected to this life of the host yet.
+                // No client has connected to this incarnation of the host yet.
                 Some(_) => self.drop_message(&packet, "the client has disconnected"),
                 None => self.give_to_program(&packet),
             }

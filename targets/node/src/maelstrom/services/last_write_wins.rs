@@ -1,8 +1,8 @@
 //! `lww-kv`: eventually consistent. Of two writes the one with the later timestamp wins, which need not be the later write.
 //!
-//! Each request is served by any of some replicas, alone. What they hold they tell each other in turns. Each has a clock of its own,
-//! which counts its changes and goes on from the latest that it has heard of (Lamport, CACM 1978), so clocks of busy replicas are
-//! ahead of others.
+//! Each request is served by a single, arbitrary replica. The replicas take turns to gossip their state. Each has a
+//! logical clock, which counts its changes and advances to the latest timestamp received (Lamport, CACM 1978), so the
+//! clocks of busy replicas run ahead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::request::Request;
 
-/// How many replicas there are: as many as Maelstrom's documentation says.
+/// The number of replicas, as in Maelstrom's documentation.
 const REPLICAS: usize = 5;
 
 /// A value with its timestamp: the time at the replica that took it, and which one that was.
@@ -21,11 +21,11 @@ type Stamped = ((u64, usize), Value);
 /// The service.
 pub(super) struct LastWriteWins {
     clocks: [u64; REPLICAS],
-    /// What each replica holds.
+    /// The value of each key at each replica.
     keys: BTreeMap<String, [Option<Stamped>; REPLICAS]>,
     /// The keys of which not all hold the same.
     apart: BTreeSet<String>,
-    /// Who tells the next one what it holds.
+    /// The replica that gossips next.
     next_sender: usize,
     rng: ChaCha8Rng,
 }
@@ -41,7 +41,7 @@ impl LastWriteWins {
         }
     }
 
-    /// Answers a request, whoever asks.
+    /// Responds to a request from any client.
     pub(super) fn respond(&mut self, request: &Request) -> Value {
         let at = (self.rng.next_u64() % REPLICAS as u64) as usize;
         self.respond_at(at, request)
@@ -59,8 +59,8 @@ impl LastWriteWins {
         done.response
     }
 
-    /// Lets one replica tell another what it holds. After twice as many times as there are replicas, all hold the same, unless
-    /// something is written meanwhile.
+    /// Sends one replica's state to another. Without new writes, all replicas converge after twice as many calls as
+    /// there are replicas.
     pub(super) fn gossip(&mut self) {
         let from = self.next_sender;
         let to = (from + 1) % REPLICAS;

@@ -18,8 +18,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// again, and long after the way is free.
 const IDLE_MAX: Duration = Duration::from_secs(1);
 
-/// Carries `requests`, a line each, to the services at this address, and their answers back as messages that have arrived. What
-/// cannot be delivered is lost, as on the way to another node.
+/// Sends `requests`, one per line, to the services at this address, and delivers their responses as incoming messages.
+/// Undeliverable messages are lost, like those between nodes.
 pub(in super::super) async fn forward(
     at: SocketAddr,
     mut requests: mpsc::UnboundedReceiver<String>,
@@ -29,7 +29,7 @@ pub(in super::super) async fn forward(
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(at)).await {
             // The next request opens a new connection.
             Ok(Ok(stream)) => drop(serve_connection(stream, first, &mut requests, &events).await),
-            // What was asked meanwhile is as outdated as the first.
+            // The requests that were queued meanwhile are as outdated as the first.
             Ok(Err(_)) | Err(_) => while requests.try_recv().is_ok() {},
         }
     }
@@ -43,7 +43,7 @@ async fn serve_connection(
 ) -> io::Result<()> {
     watch(&stream)?;
     let (reader, mut writer) = stream.split();
-    // Side by side: whoever only wrote while answers wait could wait for ever.
+    // Sending and receiving are concurrent, because only writing while responses are pending could deadlock.
     let send = async {
         let mut next = Some(first);
         while let Some(request) = next {

@@ -1,8 +1,8 @@
 //! The services that Maelstrom provides to the programs that it runs, beside their nodes: `lin-kv`, `seq-kv`, `lww-kv` and
 //! `lin-tso`.
 //!
-//! They are no part of any node, so none that is killed, paused or cut off from others takes them along. A host sends on what its
-//! program asks them, as lines of JSON over one connection, on which the answers come back.
+//! The services run outside the nodes, so killing, pausing or partitioning a node does not affect them. A host forwards
+//! its program's requests as JSON lines over one connection, which also carries the responses.
 
 mod last_write_wins;
 mod link;
@@ -29,7 +29,7 @@ pub(super) use link::forward;
 use request::{Request, not_served};
 use sequential::Sequential;
 
-/// How often a replica of `lww-kv` tells another what it holds. All know of a write a fifth of a second later.
+/// The interval between gossip steps of `lww-kv`. A write reaches all replicas within a fifth of a second.
 const GOSSIP_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait when the system has no descriptor left for a connection.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
@@ -44,7 +44,7 @@ struct Message {
 
 /// The services.
 struct Services {
-    /// What each key of `lin-kv` holds.
+    /// The value of each key of `lin-kv`.
     linearizable: BTreeMap<String, Value>,
     sequential: Sequential,
     last_write_wins: LastWriteWins,
@@ -67,7 +67,7 @@ impl Services {
         }
     }
 
-    /// Carries out what a message asks. Returns the answer; none to one that has no number.
+    /// Executes a request and returns the response. A message without an id gets none.
     fn take(&mut self, message: Message) -> Option<Message> {
         let Message { src, dest, body } = message;
         let number = body.get("msg_id").cloned();
@@ -98,8 +98,8 @@ impl Services {
     }
 }
 
-/// Serves the hosts that connect, until the future is dropped. What the services leave to chance follows from the seed, and from the
-/// order in which requests come.
+/// Serves the hosts that connect, until the future is dropped. Random choices are determined by the seed and the order
+/// of requests.
 pub async fn serve(listener: TcpListener, seed: u64) -> Infallible {
     let services = Arc::new(Mutex::new(Services::new(seed)));
     let mut hosts = JoinSet::new();
@@ -108,7 +108,7 @@ pub async fn serve(listener: TcpListener, seed: u64) -> Infallible {
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                // A connection that breaks has ended.
+                // A failed connection is treated as closed.
                 Ok((stream, _)) => drop(hosts.spawn(serve_connection(stream, Arc::clone(&services)))),
                 Err(_) => sleep(ACCEPT_RETRY).await,
             },
@@ -132,7 +132,7 @@ fn malformed(line: &str, error: &serde_json::Error) -> io::Result<Message> {
     )?)
 }
 
-/// Answers one host until its connection ends.
+/// Serves one host until its connection closes.
 async fn serve_connection(mut stream: TcpStream, services: Arc<Mutex<Services>>) -> io::Result<()> {
     link::watch(&stream)?;
     let (reader, mut writer) = stream.split();
@@ -198,7 +198,7 @@ mod tests {
         }
     }
 
-    /// Also after the services were away for a while, when what was asked was lost.
+    /// Forwarding also resumes after an outage of the services, during which requests were lost.
     #[tokio::test]
     async fn a_host_forwards_the_requests_of_its_program() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,4 +1,4 @@
-//! What the requests to a key-value service do to what a key holds. The services differ in which state they ask.
+//! The effect of key-value requests on a key's value. The services differ in which state they use.
 
 use serde_json::{Map, Value, json};
 use splitbrain_service::wire::ErrorCode;
@@ -18,12 +18,12 @@ enum Action {
     Cas { from: Value, to: Value, creates: bool },
 }
 
-/// What became of a request.
+/// The result of a request.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Done {
-    /// The answer, without the number of the request.
+    /// The response, without the id of the request.
     pub(super) response: Value,
-    /// What the key holds from now on, where that is something else than before.
+    /// The key's new value, if it changed.
     pub(super) change: Option<Value>,
 }
 
@@ -31,7 +31,7 @@ impl Request {
     /// Reads the body of a message. A field that is left out counts as null, as with Maelstrom.
     ///
     /// # Errors
-    /// The answer, where there is no such request.
+    /// The error response, if the request is invalid.
     pub(super) fn read(body: &Map<String, Value>) -> Result<Self, Value> {
         let field = |name: &str| body.get(name).cloned().unwrap_or_default();
         let action = match body.get("type").and_then(Value::as_str) {
@@ -48,7 +48,7 @@ impl Request {
         Ok(Self { key, action })
     }
 
-    /// What it does to a key that holds this.
+    /// Applies the request to a key with this value.
     pub(super) fn act(&self, held: Option<&Value>) -> Done {
         let response = |response: Value| Done {
             response,
@@ -80,7 +80,7 @@ impl Request {
     }
 }
 
-/// The answer to a request that a service does not know.
+/// The response to a request that a service does not support.
 pub(super) fn not_served(body: &Map<String, Value>, served: &str) -> Value {
     let kind = body.get("type").unwrap_or(&Value::Null);
     error(

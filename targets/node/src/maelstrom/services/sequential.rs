@@ -1,7 +1,8 @@
 //! `seq-kv`: sequentially consistent, and not linearizable.
 //!
-//! Every change makes a new state. One that changes something happens to the newest; one that does not may be answered by an
-//! older state. No client goes back behind a state that it has seen, so all requests have one order that keeps that of each client.
+//! Every change creates a new state. A request that changes a value is applied to the newest state, and any other may
+//! be served from an older one. No client is served a state older than one it has seen, so all requests have a total
+//! order that respects each client's order.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,14 +12,14 @@ use serde_json::Value;
 
 use super::request::Request;
 
-/// How many of the last states may still be asked, the newest among them: as many as with Maelstrom.
+/// The number of recent states that can be read, including the newest. Maelstrom uses the same number.
 const STATES: u64 = 32;
 
 /// The service.
 pub(super) struct Sequential {
     /// The number of the newest state. The first one is 0, and empty.
     newest: u64,
-    /// What each key held, each with the first state that had it: all that a state that may be asked needs.
+    /// The values of each key, each with the first state that had it, as far back as the readable states need.
     keys: BTreeMap<String, VecDeque<(u64, Value)>>,
     /// The last state that each client has seen.
     seen: BTreeMap<String, u64>,
@@ -39,14 +40,14 @@ impl Sequential {
         (self.newest + 1).saturating_sub(STATES)
     }
 
-    /// What a key held in a state.
+    /// The value of a key in a state.
     fn held(&self, key: &str, state: u64) -> Option<&Value> {
         let values = self.keys.get(key)?;
         let (_, value) = values.iter().rfind(|(since, _)| *since <= state)?;
         Some(value)
     }
 
-    /// Answers a request of a client.
+    /// Responds to a client's request.
     pub(super) fn respond(&mut self, client: &str, request: &Request) -> Value {
         let seen = self.seen.get(client).copied().unwrap_or(0).max(self.oldest());
         let mut state = seen + self.rng.next_u64() % (self.newest - seen + 1);
@@ -116,7 +117,7 @@ mod tests {
         assert_eq!(values.len(), STATES as usize, "no more is kept");
     }
 
-    /// Another way to say what sequential consistency asks: each client goes through the states, and none ever back.
+    /// An equivalent definition of sequential consistency: each client moves through the states monotonically.
     #[test]
     fn every_response_matches_a_state_no_older_than_the_client_has_seen() {
         for seed in 0..20 {
@@ -159,7 +160,7 @@ mod tests {
         }
     }
 
-    /// What a program does that needs the newest value.
+    /// This is how a program obtains the newest value.
     #[test]
     fn an_update_observes_all_earlier_updates() {
         let mut service = Sequential::new(1);

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::single_leader::{Options, SingleLeader};
 
-/// A cluster whose nodes are started and stopped one by one. Their addresses and folders stay.
+/// A cluster whose nodes are started and stopped individually. They keep their addresses and directories.
 pub(crate) struct Cluster {
     dir: tempfile::TempDir,
     addrs: BTreeMap<NodeId, [SocketAddr; 2]>,
@@ -107,7 +107,7 @@ impl Cluster {
                 }
             })
         });
-        // An error says that the node ended first, which `stop` reports.
+        // An error means that the node exited first, which `stop` reports.
         let _ = is_ready.recv();
         self.running.insert(id, Running { stop, thread });
     }
@@ -118,7 +118,7 @@ impl Cluster {
         thread.join().unwrap()
     }
 
-    /// Waits until a node ends by itself.
+    /// Waits until a node exits.
     pub(crate) fn ended(&mut self, id: NodeId) -> Result<(), NodeError> {
         self.running.remove(&id).unwrap().thread.join().unwrap()
     }
@@ -191,7 +191,7 @@ impl Client {
         self.stream.get_mut().write_all(bytes).unwrap();
     }
 
-    /// The next reply, whichever request it answers; `None` where the node closed the connection.
+    /// The next reply to any request, or `None` if the node closed the connection.
     pub(crate) fn receive(&mut self) -> Option<Reply> {
         let mut line = String::new();
         match self.stream.read_line(&mut line) {

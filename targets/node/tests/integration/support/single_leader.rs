@@ -58,9 +58,9 @@ pub(crate) enum Record {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum ReadMode {
-    /// The node answers.
+    /// The local node serves the read.
     Local,
-    /// The leader answers.
+    /// The leader serves the read.
     Leader,
 }
 
