@@ -14,7 +14,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use splitbrain_kv::gateway::{self, Header, Problem, Standing};
+use splitbrain_kv::gateway::{self, Header, MemberStatus, Problem};
 use splitbrain_kv::{Answer, Command, Kv, Query, Told as StateOutput};
 use splitbrain_raft::Raft;
 use splitbrain_service::wire::{Era, ErrorCode, ReplyBody, Served};
@@ -284,12 +284,15 @@ async fn status(handle: &NodeHandle) -> Response<Reply> {
             applied,
             ..
         }) => {
-            let standing = Standing {
+            let member_status = MemberStatus {
                 leader: leader.map_or(0, |leader| leader.0.into()),
                 committed: committed.0,
                 applied: applied.0,
             };
-            json_response(200, &gateway::status(header(handle, served), revision, standing))
+            json_response(
+                200,
+                &gateway::status(header(handle, served), revision, member_status),
+            )
         }
         Payload::Host(body) => unserved(&body),
         Payload::Result(_) => stopping(),

@@ -8,7 +8,9 @@ mod request;
 mod response;
 
 pub use request::{Request, request, split_progress_request};
-pub use response::{Header, Standing, changes, created, failure, progress, response, status, watch_ended};
+pub use response::{
+    Header, MemberStatus, changes, created, failure, progress, response, status, watch_ended,
+};
 
 /// The reason why a request is rejected. It had no effect, and never will.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -19,7 +19,7 @@ pub struct Header {
 
 /// The status of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct MemberStatus {
     /// The number of the member that leads; 0 where it knows none.
     pub leader: u64,
     /// The index up to which the log is committed.
@@ -145,17 +145,17 @@ fn body(header: &Value, inner: &Value, output: &Told) -> Value {
 
 /// The response to a status request.
 #[must_use]
-pub fn status(header: Header, revision: u64, standing: Standing) -> Value {
+pub fn status(header: Header, revision: u64, member_status: MemberStatus) -> Value {
     object([
         ("header", header.at(revision)),
         (
             "version",
             concat!("splitbrain-", env!("CARGO_PKG_VERSION")).into(),
         ),
-        ("leader", number(standing.leader)),
-        ("raftIndex", number(standing.committed)),
+        ("leader", number(member_status.leader)),
+        ("raftIndex", number(member_status.committed)),
         ("raftTerm", number(header.term)),
-        ("raftAppliedIndex", number(standing.applied)),
+        ("raftAppliedIndex", number(member_status.applied)),
     ])
 }
 
