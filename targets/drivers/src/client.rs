@@ -15,7 +15,7 @@ use crate::call::{Call, Completion};
 use crate::connector::{Connector, rejection};
 use crate::driver::Connection;
 use crate::key_access::KeyAccess;
-use crate::optimistic::{Lost, without_effect};
+use crate::optimistic::{RequestError, without_effect};
 use crate::status::StatusError;
 use crate::stream::Stream;
 
@@ -39,25 +39,31 @@ pub(crate) struct Context<'a> {
 /// The operations of a store without versions. The code of an error decides its outcome.
 #[async_trait]
 pub(crate) trait Client: Send {
-    async fn read(&mut self, _key: u64, _context: Context<'_>) -> Result<Option<i64>, Lost> {
+    async fn read(&mut self, _key: u64, _context: Context<'_>) -> Result<Option<i64>, RequestError> {
         Err(unsupported())
     }
 
-    async fn write(&mut self, _key: u64, _value: i64, _context: Context<'_>) -> Result<(), Lost> {
+    async fn write(&mut self, _key: u64, _value: i64, _context: Context<'_>) -> Result<(), RequestError> {
         Err(unsupported())
     }
 
-    async fn delete(&mut self, _key: u64, _context: Context<'_>) -> Result<(), Lost> {
+    async fn delete(&mut self, _key: u64, _context: Context<'_>) -> Result<(), RequestError> {
         Err(unsupported())
     }
 
     /// Returns whether the value was set. `false` is no observation of the register: it says only that nothing was written.
-    async fn cas(&mut self, _key: u64, _from: i64, _to: i64, _context: Context<'_>) -> Result<bool, Lost> {
+    async fn cas(
+        &mut self,
+        _key: u64,
+        _from: i64,
+        _to: i64,
+        _context: Context<'_>,
+    ) -> Result<bool, RequestError> {
         Err(unsupported())
     }
 
     /// Executes the steps of any other workload, and returns a result for each.
-    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost>;
+    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, RequestError>;
 
     /// The node that served the last operation, if that is certain.
     fn server(&self) -> Option<NodeId> {
@@ -65,12 +71,12 @@ pub(crate) trait Client: Send {
     }
 }
 
-pub(crate) fn unsupported() -> Lost {
+pub(crate) fn unsupported() -> RequestError {
     let text = "the driver does not support this request; choose another workload";
     (ErrorCode::NOT_SUPPORTED, text.to_owned())
 }
 
-pub(crate) fn malformed(text: impl Into<String>) -> Lost {
+pub(crate) fn malformed(text: impl Into<String>) -> RequestError {
     (MALFORMED, text.into())
 }
 
@@ -82,12 +88,12 @@ pub(crate) fn is_malformed(error: &io::Error) -> bool {
 
 /// A connection failed while a request may have been in flight.
 #[expect(clippy::needless_pass_by_value, reason = "it is an argument of `map_err`")]
-pub(crate) fn broken(error: io::Error) -> Lost {
+pub(crate) fn connection_failed(error: io::Error) -> RequestError {
     failure(&error)
 }
 
 /// The same for the error of a library.
-pub(crate) fn failure(error: &(dyn std::error::Error + 'static)) -> Lost {
+pub(crate) fn failure(error: &(dyn std::error::Error + 'static)) -> RequestError {
     match rejection(error) {
         Some(text) => (UNAUTHORIZED, text),
         None => (ErrorCode::CRASH, format!("the connection failed: {error}")),
@@ -95,16 +101,16 @@ pub(crate) fn failure(error: &(dyn std::error::Error + 'static)) -> Lost {
 }
 
 /// Nothing was sent, or the server rejected the request before it executed it.
-pub(crate) fn unavailable(text: impl std::fmt::Display) -> Lost {
+pub(crate) fn unavailable(text: impl std::fmt::Display) -> RequestError {
     (ErrorCode::TEMPORARILY_UNAVAILABLE, text.to_string())
 }
 
-pub(crate) async fn dial(connector: &Connector, addr: SocketAddr) -> Result<Stream, Lost> {
+pub(crate) async fn dial(connector: &Connector, addr: SocketAddr) -> Result<Stream, RequestError> {
     let connected = connector.connect(addr).await;
     connected.map_err(|error| unreachable(addr, &error))
 }
 
-pub(crate) fn unreachable(addr: SocketAddr, error: &io::Error) -> Lost {
+pub(crate) fn unreachable(addr: SocketAddr, error: &io::Error) -> RequestError {
     match rejection(error) {
         Some(text) => (UNAUTHORIZED, text),
         None => (
@@ -117,8 +123,8 @@ pub(crate) fn unreachable(addr: SocketAddr, error: &io::Error) -> Lost {
 /// Awaits the part of an operation that precedes its write. However that fails, the operation has no effect.
 pub(crate) async fn before_write<T>(
     context: Context<'_>,
-    work: impl Future<Output = Result<T, Lost>>,
-) -> Result<T, Lost> {
+    work: impl Future<Output = Result<T, RequestError>>,
+) -> Result<T, RequestError> {
     let result = timeout_at(context.deadline, work).await;
     let result = result.unwrap_or_else(|_| Err(unavailable("timed out before the write was sent")));
     result.map_err(without_effect)
@@ -127,7 +133,7 @@ pub(crate) async fn before_write<T>(
 /// Awaits a status request or a preparation.
 pub(crate) async fn within<T>(
     limit: Duration,
-    work: impl Future<Output = Result<T, Lost>>,
+    work: impl Future<Output = Result<T, RequestError>>,
 ) -> Result<T, StatusError> {
     match timeout(limit, work).await {
         Ok(result) => result.map_err(no_status),
@@ -135,7 +141,7 @@ pub(crate) async fn within<T>(
     }
 }
 
-pub(crate) fn no_status((code, text): Lost) -> StatusError {
+pub(crate) fn no_status((code, text): RequestError) -> StatusError {
     match code {
         MALFORMED | UNAUTHORIZED => StatusError::Rejected(text),
         _ => StatusError::NoAnswer(text),
@@ -156,7 +162,7 @@ impl Calls {
         })
     }
 
-    async fn serve(&mut self, body: &RequestBody<'_>, deadline: Instant) -> Result<ReplyBody, Lost> {
+    async fn serve(&mut self, body: &RequestBody<'_>, deadline: Instant) -> Result<ReplyBody, RequestError> {
         let version = Version(0);
         let read_mode = match body {
             RequestBody::Read { read_mode, .. } => read_mode.as_deref(),
@@ -243,7 +249,7 @@ pub(crate) fn register_name(key: u64) -> String {
 }
 
 /// The integer that a stored text spells.
-pub(crate) fn integer(text: &str) -> Result<i64, Lost> {
+pub(crate) fn integer(text: &str) -> Result<i64, RequestError> {
     text.trim().parse().map_err(|_| {
         let text = crate::transcript::excerpt(text.as_bytes());
         malformed(format!("`{text}` is not a value that was written"))

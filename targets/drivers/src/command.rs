@@ -194,11 +194,11 @@ impl Pool {
                     .last_line()
                     .map(|line| format!(" ({line})"))
                     .unwrap_or_default();
-                let remedy = match self.is_workload {
+                let fix = match self.is_workload {
                     true => "correct the workload",
                     false => "correct it or its `command` in [client]",
                 };
-                format!("the client program {how}{last}; {remedy}. Its standard error is in {LOG}")
+                format!("the client program {how}{last}; {fix}. Its standard error is in {LOG}")
             }
         }
     }

@@ -44,7 +44,7 @@ impl Configured {
     /// # Errors
     /// If a key is unknown or its value is invalid.
     pub fn new(plain: &'static dyn Driver, settings: &Settings<'_>) -> Result<Self, SettingError> {
-        Self::around(plain, plain.configure(settings)?, settings)
+        Self::wrap(plain, plain.configure(settings)?, settings)
     }
 
     /// Configures `plain` for a file with its own workload. `programs` has the words and the environment of that
@@ -77,11 +77,11 @@ impl Configured {
             };
         Ok(Self {
             workload: Some(workload),
-            ..Self::around(plain, own, settings)?
+            ..Self::wrap(plain, own, settings)?
         })
     }
 
-    fn around(
+    fn wrap(
         plain: &'static dyn Driver,
         own: Option<Box<dyn Driver>>,
         settings: &Settings<'_>,

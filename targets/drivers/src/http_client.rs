@@ -12,7 +12,7 @@ use hyper_util::rt::TokioIo;
 
 use crate::client::{RESPONSE_BYTES_MAX, UNAUTHORIZED, failure, malformed, unreachable};
 use crate::connector::Connector;
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 use crate::{tls, transcript};
 
 /// How Go, nginx and Apache, with the status 400, respond to plain HTTP on a TLS port.
@@ -30,7 +30,7 @@ pub(crate) async fn open(connector: &Connector, addr: SocketAddr) -> io::Result<
 }
 
 /// Fails if a response says that the request should have used TLS.
-pub(crate) fn check_tls(status: u16, body: &str) -> Result<(), Lost> {
+pub(crate) fn check_tls(status: u16, body: &str) -> Result<(), RequestError> {
     match status == 400 && NEEDS_TLS.iter().any(|text| body.contains(text)) {
         true => Err((
             UNAUTHORIZED,
@@ -138,7 +138,7 @@ impl HttpClient {
     }
 
     /// Sends a request once.
-    pub(crate) async fn send(&mut self, request: &Request) -> Result<Response, Lost> {
+    pub(crate) async fn send(&mut self, request: &Request) -> Result<Response, RequestError> {
         let addr = self.addr;
         let built = request.build(&self.authority());
         let built = built

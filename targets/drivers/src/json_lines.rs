@@ -30,7 +30,7 @@ use crate::stream::Stream;
 use crate::transcript;
 
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
-const ANSWER_BYTES_MAX: usize = 16 << 20;
+const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// The action of a system that implements the request `transfer_leadership`.
 pub const TRANSFER_LEADERSHIP: Action = Action {
@@ -159,7 +159,7 @@ impl Driver for Over {
 }
 
 /// What the answer to a request of a kind may be. An answer of another kind says nothing certain.
-fn answers(request: &RequestBody<'_>, reply: &ReplyBody) -> bool {
+fn is_response_to(request: &RequestBody<'_>, reply: &ReplyBody) -> bool {
     matches!(
         (request, reply),
         (_, ReplyBody::Error { .. })
@@ -200,7 +200,7 @@ pub(crate) fn decode_response(line: &[u8], body: &RequestBody<'_>, msg_id: u64) 
     }
     match reply.in_reply_to {
         Some(id) if id < msg_id => Ok(None),
-        Some(id) if id == msg_id && answers(body, &reply.body) => Ok(Some(reply)),
+        Some(id) if id == msg_id && is_response_to(body, &reply.body) => Ok(Some(reply)),
         Some(id) if id == msg_id => Err(invalid(format!(
             "a response that does not match the request: {:?}",
             reply.body
@@ -260,7 +260,7 @@ impl ClientConn {
             dest: to.node.to_string(),
             last_msg_id: 0,
             line: Vec::with_capacity(256),
-            received: LineBuffer::new(ANSWER_BYTES_MAX),
+            received: LineBuffer::new(RESPONSE_BYTES_MAX),
             late: LateLines::new(),
             timed_out: None,
             usable: true,
@@ -457,21 +457,21 @@ pub(crate) async fn leaderless_status(
     if completion.is_client_failure() {
         return Err(no_status(completion));
     }
-    let told = match completion.reply.map(|reply| reply.body) {
-        Some(ReplyBody::Other(told)) => told,
+    let fields = match completion.reply.map(|reply| reply.body) {
+        Some(ReplyBody::Other(fields)) => fields,
         Some(ReplyBody::Error { code, .. }) if code == ErrorCode::NOT_SUPPORTED => serde_json::Map::new(),
         _ => return Err(StatusError::NoAnswer(completion.text)),
     };
-    let version = |name: &str| told.get(name).and_then(Value::as_u64).map(Version);
+    let version = |name: &str| fields.get(name).and_then(Value::as_u64).map(Version);
     let applied = version("applied");
     // A digest says something of a version only.
-    let digest = told.get("digest").filter(|_| applied.is_some());
+    let digest = fields.get("digest").filter(|_| applied.is_some());
     Ok(NodeStatus {
         committed: version("committed").unwrap_or_default(),
         applied: applied.unwrap_or_default(),
         last: version("last").unwrap_or_default(),
         digest: digest.and_then(|digest| serde_json::from_value(digest.clone()).ok()),
-        in_doubt_ms: told.get("in_doubt_ms").and_then(Value::as_u64),
+        in_doubt_ms: fields.get("in_doubt_ms").and_then(Value::as_u64),
         ..NodeStatus::new(Role::Follower, 1)
     })
 }
@@ -481,7 +481,7 @@ pub(crate) async fn leaderless_status(
 /// # Errors
 /// If there is no response within twice the given time.
 pub async fn members(addr: SocketAddr, node: NodeId, within: Duration) -> Result<Members, StatusError> {
-    match ask(addr, node, RequestBody::Members, within).await? {
+    match request_once(addr, node, RequestBody::Members, within).await? {
         ReplyBody::MembersOk(members) => Ok(members),
         other => Err(StatusError::NoAnswer(format!(
             "an unexpected response: {other:?}"
@@ -499,13 +499,13 @@ pub async fn change_members(
     members: Vec<NodeId>,
     within: Duration,
 ) -> Result<(), StatusError> {
-    ask(addr, node, RequestBody::ChangeMembers { members }, within)
+    request_once(addr, node, RequestBody::ChangeMembers { members }, within)
         .await
         .map(|_| ())
 }
 
 /// The answer to one request on a connection made for it, unless it is an error.
-async fn ask(
+async fn request_once(
     addr: SocketAddr,
     node: NodeId,
     body: RequestBody<'_>,
@@ -539,7 +539,7 @@ mod tests {
     use super::*;
 
     /// What is told of a node that answers by this body.
-    async fn told(body: &str) -> Result<NodeStatus, StatusError> {
+    async fn status_of(body: &str) -> Result<NodeStatus, StatusError> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let line = format!("{{\"src\":\"n1\",\"dest\":\"status\",\"body\":{body}}}\n");
@@ -549,23 +549,24 @@ mod tests {
             BufReader::new(&mut stream).read_line(&mut request).await.unwrap();
             stream.write_all(line.as_bytes()).await.unwrap();
         };
-        let asked = JsonLines.leaderless_status(Endpoint {
+        let status = JsonLines.leaderless_status(Endpoint {
             node: NodeId(1),
             addr,
             timeout: Duration::from_secs(60),
         });
-        tokio::join!(asked, served).0
+        tokio::join!(status, served).0
     }
 
     #[tokio::test]
-    async fn a_node_need_say_no_more_than_that_it_is_there() {
-        let nothing = told(r#"{"type":"error","in_reply_to":1,"code":10,"text":"no status"}"#).await;
+    async fn every_field_of_a_leaderless_status_is_optional() {
+        let nothing = status_of(r#"{"type":"error","in_reply_to":1,"code":10,"text":"no status"}"#).await;
         assert_eq!(nothing.unwrap().digest, None);
-        let all = told(r#"{"type":"status_ok","in_reply_to":1,"role":"leader","applied":7,"digest":"a"}"#);
+        let all =
+            status_of(r#"{"type":"status_ok","in_reply_to":1,"role":"leader","applied":7,"digest":"a"}"#);
         let all = all.await.unwrap();
         assert_eq!((all.role, all.applied), (Role::Follower, Version(7)));
         assert!(all.digest.is_some());
-        let other = told(r#"{"type":"error","in_reply_to":1,"code":11,"text":"not yet"}"#).await;
+        let other = status_of(r#"{"type":"error","in_reply_to":1,"code":11,"text":"not yet"}"#).await;
         assert_eq!(other.unwrap_err().to_string(), "not yet");
     }
 

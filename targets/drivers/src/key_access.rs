@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 use splitbrain_service::forms::integer;
 use splitbrain_service::wire::ReplyBody;
 
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 
 pub(crate) const REGISTER_DELETE: &str = "register-delete";
 
@@ -17,7 +17,7 @@ pub(crate) enum KeyAccess {
 
 impl KeyAccess {
     /// The key and the access, or `None` for a request of another workload.
-    pub(crate) fn parse(body: &Map<String, Value>) -> Result<Option<(u64, Self)>, Lost> {
+    pub(crate) fn parse(body: &Map<String, Value>) -> Result<Option<(u64, Self)>, RequestError> {
         let access = match body.get("type").and_then(Value::as_str) {
             Some("get") => Self::Get,
             Some("set") => Self::Set(integer(body, "value")?),

@@ -13,10 +13,10 @@ use tokio::time::Instant;
 use crate::client::{MALFORMED, UNAUTHORIZED, malformed};
 
 /// Why there is no answer, and what that says of the request.
-pub(crate) type Lost = (ErrorCode, String);
+pub(crate) type RequestError = (ErrorCode, String);
 
 /// The same, where only reads had left: then nothing can have had an effect.
-pub(crate) fn without_effect((code, text): Lost) -> Lost {
+pub(crate) fn without_effect((code, text): RequestError) -> RequestError {
     match code {
         MALFORMED | UNAUTHORIZED => (code, text),
         _ => (ErrorCode::TEMPORARILY_UNAVAILABLE, text),
@@ -25,7 +25,7 @@ pub(crate) fn without_effect((code, text): Lost) -> Lost {
 
 /// An object as it was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Held<V> {
+pub(crate) struct Versioned<V> {
     /// What it held.
     pub(crate) content: Content,
     /// What the store tells this content from all others by that the object had or will have.
@@ -38,15 +38,18 @@ pub(crate) trait Store {
     type Version;
 
     /// What these objects held at one moment, which may be past.
-    async fn look(&mut self, objects: &[Object]) -> Result<Vec<Held<Self::Version>>, Lost>;
+    async fn read_snapshot(
+        &mut self,
+        objects: &[Object],
+    ) -> Result<Vec<Versioned<Self::Version>>, RequestError>;
 
     /// Writes what differs in `after`, if each object is still of the version that was read. Returns whether it did.
     async fn replace(
         &mut self,
         objects: &[Object],
-        before: &[Held<Self::Version>],
+        before: &[Versioned<Self::Version>],
         after: &[Content],
-    ) -> Result<bool, Lost>;
+    ) -> Result<bool, RequestError>;
 }
 
 /// Carries a request out. What only reads is answered by the first look.
@@ -54,19 +57,19 @@ pub(crate) async fn serve(
     store: &mut impl Store,
     Asked { steps, form }: &Asked,
     deadline: Instant,
-) -> Result<ReplyBody, Lost> {
+) -> Result<ReplyBody, RequestError> {
     let Some(touched) = touched(steps) else {
         let text = "the system does not support this request";
         return Ok(ReplyBody::error(ErrorCode::NOT_SUPPORTED, text));
     };
     let reads: Vec<Step> = touched.iter().cloned().map(Step::Read).collect();
     loop {
-        let began = Instant::now();
-        let before = store.look(&touched).await.map_err(without_effect)?;
+        let started = Instant::now();
+        let before = store.read_snapshot(&touched).await.map_err(without_effect)?;
         let contents = before.iter().map(|held| held.content.clone());
         let mut objects: Objects = touched.iter().cloned().zip(contents).collect();
         // The store has versions of its own.
-        let Ok(brought) = objects.execute(Version(0), steps) else {
+        let Ok(results) = objects.execute(Version(0), steps) else {
             // Every workload stores one type in each of its objects.
             return Err(malformed("an object does not have the type that was written"));
         };
@@ -75,10 +78,10 @@ pub(crate) async fn serve(
             store.replace(&touched, &before, &after).await?
         };
         if is_done {
-            return Ok(ReplyBody::Other(form.answer(brought)));
+            return Ok(ReplyBody::Other(form.answer(results)));
         }
         // A try that ended too late would leave its outcome unknown.
-        if Instant::now() + began.elapsed() > deadline {
+        if Instant::now() + started.elapsed() > deadline {
             let text = "too many conflicts with concurrent updates to the same objects";
             return Ok(ReplyBody::error(ErrorCode::TXN_CONFLICT, text));
         }
@@ -124,8 +127,8 @@ pub(crate) fn encode(content: &Content) -> String {
 }
 
 /// What the store keeps, as what an object holds.
-pub(crate) fn decode(text: &[u8]) -> Result<Content, Lost> {
-    let told = str::from_utf8(text).ok().and_then(|text| {
+pub(crate) fn decode(text: &[u8]) -> Result<Content, RequestError> {
+    let content = str::from_utf8(text).ok().and_then(|text| {
         Some(match text.strip_suffix(',') {
             _ if text.is_empty() => Content::Nothing,
             None => Content::Number(text.parse().ok()?),
@@ -135,7 +138,7 @@ pub(crate) fn decode(text: &[u8]) -> Result<Content, Lost> {
             }
         })
     });
-    told.ok_or_else(|| {
+    content.ok_or_else(|| {
         let text = String::from_utf8_lossy(text);
         malformed(format!("{text:?} is not a value that was written"))
     })
@@ -154,14 +157,14 @@ mod tests {
     struct Number {
         value: i64,
         others: u32,
-        ends: Result<(), Lost>,
+        ends: Result<(), RequestError>,
     }
 
     impl Store for Number {
         type Version = i64;
 
-        async fn look(&mut self, _objects: &[Object]) -> Result<Vec<Held<i64>>, Lost> {
-            Ok(vec![Held {
+        async fn read_snapshot(&mut self, _objects: &[Object]) -> Result<Vec<Versioned<i64>>, RequestError> {
+            Ok(vec![Versioned {
                 content: decode(self.value.to_string().as_bytes())?,
                 version: self.value,
             }])
@@ -170,9 +173,9 @@ mod tests {
         async fn replace(
             &mut self,
             _objects: &[Object],
-            before: &[Held<i64>],
+            before: &[Versioned<i64>],
             after: &[Content],
-        ) -> Result<bool, Lost> {
+        ) -> Result<bool, RequestError> {
             if self.others > 0 {
                 self.others -= 1;
                 self.value += 10;
@@ -186,27 +189,27 @@ mod tests {
         }
     }
 
-    async fn add(store: &mut Number, within: Duration) -> Result<ReplyBody, Lost> {
+    async fn add(store: &mut Number, within: Duration) -> Result<ReplyBody, RequestError> {
         let request = json!({"type": "add", "delta": 1});
         let asked = asked(request.as_object().unwrap()).unwrap();
         serve(store, &asked, Instant::now() + within).await
     }
 
     #[tokio::test]
-    async fn what_others_change_meanwhile_is_not_overwritten() {
+    async fn concurrent_updates_are_not_overwritten() {
         let mut store = Number {
             value: 0,
             others: 3,
             ends: Ok(()),
         };
-        let ReplyBody::Other(answer) = add(&mut store, Duration::from_secs(60)).await.unwrap() else {
+        let ReplyBody::Other(response) = add(&mut store, Duration::from_secs(60)).await.unwrap() else {
             panic!("it is refused");
         };
-        assert_eq!((&answer["type"], store.value), (&Value::from("add_ok"), 31));
+        assert_eq!((&response["type"], store.value), (&Value::from("add_ok"), 31));
     }
 
     #[tokio::test]
-    async fn who_never_gets_through_certainly_did_nothing() {
+    async fn a_transaction_that_always_conflicts_fails_definitely() {
         let mut store = Number {
             value: 0,
             others: u32::MAX,
@@ -220,7 +223,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_write_without_an_answer_may_have_happened() {
+    async fn a_write_without_a_response_is_indeterminate() {
         let mut store = Number {
             value: 0,
             others: 0,
@@ -232,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_read_as_it_was() {
+    fn content_survives_encoding_and_decoding() {
         for content in [
             Content::Nothing,
             Content::Number(-5),
@@ -241,8 +244,8 @@ mod tests {
         ] {
             assert_eq!(decode(encode(&content).as_bytes()), Ok(content));
         }
-        for strange in ["x", "1,2", ",", "1,,"] {
-            assert!(decode(strange.as_bytes()).is_err(), "{strange}");
+        for invalid in ["x", "1,2", ",", "1,,"] {
+            assert!(decode(invalid.as_bytes()).is_err(), "{invalid}");
         }
     }
 }

@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_that_begin_alike_are_masked_after_truncation() {
+    fn secrets_with_a_common_prefix_are_masked_after_truncation() {
         add("one.header.of.two.tokens.the-first-and-longer-payload");
         add("one.header.of.two.tokens.second-payload");
         assert_eq!(redact("bad one.header.of.two.tokens.second-p"), "bad [secret]");

@@ -13,7 +13,7 @@ use crate::driver::Endpoint;
 use crate::http::authorization;
 use crate::http::mapping::{Declared, Received, Selector, as_integer};
 use crate::http_client::{HttpClient, Response};
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 use crate::settings::{Host, Hosts, Program, SettingError, Settings, Table};
 use crate::status::{NodeStatus, StatusError};
 use crate::template::Variables;
@@ -122,7 +122,7 @@ impl StatusCheck {
         within(timeout, async { self.interpret(self.fetch(of.addr).await?) }).await
     }
 
-    async fn fetch(&self, addr: SocketAddr) -> Result<Response, Lost> {
+    async fn fetch(&self, addr: SocketAddr) -> Result<Response, RequestError> {
         let program = match &self.source {
             Source::Request {
                 request,
@@ -160,7 +160,7 @@ impl StatusCheck {
         })
     }
 
-    fn interpret(&self, response: Response) -> Result<NodeStatus, Lost> {
+    fn interpret(&self, response: Response) -> Result<NodeStatus, RequestError> {
         let received = Received::new(response, self.variables.clone());
         let response = &received.response;
         // Some servers report a follower's role with an error status, so a selected role counts whatever the status is.

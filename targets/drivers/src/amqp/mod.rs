@@ -15,7 +15,7 @@ use splitbrain_service::wire::ErrorCode;
 use crate::client::{Calls, Client, Context, integer, unavailable, unsupported, within};
 use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode, not_configured};
-use crate::optimistic::{Lost, without_effect};
+use crate::optimistic::{RequestError, without_effect};
 use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
@@ -68,7 +68,7 @@ fn arguments() -> Arguments {
 }
 
 impl Config {
-    async fn log_in(&self, addr: SocketAddr) -> Result<Link, Lost> {
+    async fn log_in(&self, addr: SocketAddr) -> Result<Link, RequestError> {
         let mut link = Link::open(&self.connector, addr).await?;
         link.expect(&[START]).await?;
         // Without this capability, RabbitMQ closes the connection without saying that the password is wrong.
@@ -105,7 +105,7 @@ impl Config {
         Ok(link)
     }
 
-    async fn open_channel(&self, addr: SocketAddr) -> Result<Link, Lost> {
+    async fn open_channel(&self, addr: SocketAddr) -> Result<Link, RequestError> {
         let mut link = self.log_in(addr).await?;
         link.push(CHANNEL_OPEN, &arguments().short(""));
         link.expect(&[CHANNEL_OPEN_OK]).await?;
@@ -114,7 +114,7 @@ impl Config {
         Ok(link)
     }
 
-    async fn declare(&self, addr: SocketAddr) -> Result<(), Lost> {
+    async fn declare(&self, addr: SocketAddr) -> Result<(), RequestError> {
         const DURABLE: u8 = 0b10;
         let mut link = self.open_channel(addr).await?;
         link.push(
@@ -131,7 +131,7 @@ impl Config {
 }
 
 /// Closes a connection properly, because brokers log a warning otherwise.
-async fn close(mut link: Link) -> Result<(), Lost> {
+async fn close(mut link: Link) -> Result<(), RequestError> {
     link.push(CLOSE, &arguments().bytes(&[0, 200]).short("").bytes(&[0; 4]));
     link.expect(&[CLOSE_OK]).await.map(drop)
 }
@@ -222,7 +222,7 @@ struct AmqpClient {
 }
 
 impl AmqpClient {
-    async fn enqueue(&mut self, value: i64) -> Result<Content, Lost> {
+    async fn enqueue(&mut self, value: i64) -> Result<Content, RequestError> {
         const MANDATORY: u8 = 1;
         let queue = &self.config.queue;
         transcript::sent(|| format!("basic.publish {value} to {queue}, mandatory and persistent"));
@@ -249,7 +249,7 @@ impl AmqpClient {
     }
 
     /// Returns the delivery tag and the value of the next message.
-    async fn get(&mut self) -> Result<Option<(Vec<u8>, i64)>, Lost> {
+    async fn get(&mut self) -> Result<Option<(Vec<u8>, i64)>, RequestError> {
         transcript::sent(|| format!("basic.get from {}", self.config.queue));
         self.link.push(
             GET,
@@ -267,7 +267,7 @@ impl AmqpClient {
         Ok(Some((tag, integer(body)?)))
     }
 
-    async fn dequeue(&mut self) -> Result<Content, Lost> {
+    async fn dequeue(&mut self) -> Result<Content, RequestError> {
         // The broker requeues an unacknowledged message only once it knows that the channel is closed. Until then, a `basic.get`
         // that the client gave up on hides a message from all others, so its outcome is unknown.
         let got = self.get().await.map_err(|error| {
@@ -290,7 +290,7 @@ impl AmqpClient {
 
 #[async_trait]
 impl Client for AmqpClient {
-    async fn execute(&mut self, steps: &[Step], _context: Context<'_>) -> Result<Vec<Content>, Lost> {
+    async fn execute(&mut self, steps: &[Step], _context: Context<'_>) -> Result<Vec<Content>, RequestError> {
         Ok(vec![match steps {
             [Step::Append(queue, value)] if queue.kind == Kind::Queue => self.enqueue(*value).await?,
             [Step::Take(_)] => self.dequeue().await?,

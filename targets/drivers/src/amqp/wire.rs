@@ -6,9 +6,9 @@ use serde_json::{Map, Value};
 use splitbrain_service::wire::ErrorCode;
 use tokio::io::{AsyncReadExt as _, BufReader};
 
-use crate::client::{UNAUTHORIZED, broken, dial, malformed};
+use crate::client::{UNAUTHORIZED, connection_failed, dial, malformed};
 use crate::connector::Connector;
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 use crate::stream::Stream;
 use crate::transcript;
 
@@ -82,7 +82,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) async fn open(connector: &Connector, addr: SocketAddr) -> Result<Self, Lost> {
+    pub(super) async fn open(connector: &Connector, addr: SocketAddr) -> Result<Self, RequestError> {
         Ok(Self {
             addr,
             stream: BufReader::new(dial(connector, addr).await?),
@@ -128,28 +128,38 @@ impl Link {
         }
     }
 
-    pub(super) async fn flush(&mut self) -> Result<(), Lost> {
+    pub(super) async fn flush(&mut self) -> Result<(), RequestError> {
         let pending = std::mem::take(&mut self.pending);
-        self.stream.get_mut().send(&pending).await.map_err(broken)
+        self.stream
+            .get_mut()
+            .send(&pending)
+            .await
+            .map_err(connection_failed)
     }
 
-    fn invalid(&self) -> Lost {
+    fn invalid(&self) -> RequestError {
         malformed(format!(
             "{} does not follow AMQP 0-9-1; check `driver` and `port`",
             self.addr
         ))
     }
 
-    async fn frame(&mut self, expected: u8) -> Result<Vec<u8>, Lost> {
+    async fn frame(&mut self, expected: u8) -> Result<Vec<u8>, RequestError> {
         loop {
             let mut head = [0; 7];
-            self.stream.read_exact(&mut head).await.map_err(broken)?;
+            self.stream
+                .read_exact(&mut head)
+                .await
+                .map_err(connection_failed)?;
             let length = u32::from_be_bytes([head[3], head[4], head[5], head[6]]);
             if ![expected, HEARTBEAT].contains(&head[0]) || length > FRAME_BYTES_MAX {
                 return Err(self.invalid());
             }
             let mut payload = vec![0; length as usize + 1];
-            self.stream.read_exact(&mut payload).await.map_err(broken)?;
+            self.stream
+                .read_exact(&mut payload)
+                .await
+                .map_err(connection_failed)?;
             if payload.pop() != Some(FRAME_END) {
                 return Err(self.invalid());
             }
@@ -160,7 +170,7 @@ impl Link {
     }
 
     /// Sends what is pending, and waits for one of the `expected` methods. Returns it with its arguments.
-    pub(super) async fn expect(&mut self, expected: &[Method]) -> Result<(Method, Vec<u8>), Lost> {
+    pub(super) async fn expect(&mut self, expected: &[Method]) -> Result<(Method, Vec<u8>), RequestError> {
         self.flush().await?;
         let payload = self.frame(METHOD).await?;
         let Some(([a, b, c, d], arguments)) = payload.split_first_chunk() else {
@@ -189,7 +199,7 @@ impl Link {
     }
 
     /// Receives the body of a message.
-    pub(super) async fn content(&mut self) -> Result<String, Lost> {
+    pub(super) async fn content(&mut self) -> Result<String, RequestError> {
         let header = self.frame(HEADER).await?;
         let size = header.get(4..12).and_then(|bytes| bytes.try_into().ok());
         let size = size

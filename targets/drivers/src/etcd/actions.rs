@@ -5,7 +5,7 @@ use splitbrain_consensus::Role;
 
 use super::access::Access;
 use super::client::EtcdConn;
-use super::gateway::{Answer, Post};
+use super::gateway::{GatewayResponse, Post};
 use crate::driver::{Action, Endpoint};
 use crate::status::StatusError;
 
@@ -33,9 +33,9 @@ pub(super) async fn post(
     to: Endpoint,
     path: &'static str,
     body: Value,
-) -> Result<Answer, StatusError> {
+) -> Result<GatewayResponse, StatusError> {
     let mut conn = EtcdConn::connect(access, to).await?;
-    conn.ask(Post { path, body })
+    conn.exchange(Post { path, body })
         .await
         .map_err(|(_, text)| StatusError::NoAnswer(text))
 }

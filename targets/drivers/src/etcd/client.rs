@@ -15,19 +15,19 @@ use splitbrain_service::wire::{Era, ErrorCode, Reply, ReplyBody, RequestBody, Se
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::access::{Access, Token};
-use super::gateway::{self, Answer, EXPIRED, Post};
+use super::gateway::{self, EXPIRED, GatewayResponse, Post};
 use super::lease::KEEP_ALIVE;
 use super::watch::Watch;
 use crate::call::{Call, Completion};
 use crate::client::{UNAUTHORIZED, failure, malformed, no_status};
 use crate::driver::{Connection, Endpoint};
 use crate::http_client::{check_tls, open};
-use crate::optimistic::{Lost, without_effect};
+use crate::optimistic::{RequestError, without_effect};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
 
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
-pub(super) const ANSWER_BYTES_MAX: usize = 16 << 20;
+pub(super) const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// A connection to one member.
 #[derive(Debug)]
@@ -83,7 +83,7 @@ impl EtcdConn {
     }
 
     /// Replaces the token, by logging in unless another client already has.
-    async fn log_in(&mut self, (user, password): (String, String)) -> Result<(), Lost> {
+    async fn log_in(&mut self, (user, password): (String, String)) -> Result<(), RequestError> {
         let shared = timeout_at(self.deadline, self.shared_token.clone().lock_owned()).await;
         let mut shared = shared.map_err(|_| (ErrorCode::TIMEOUT, "the login timed out".to_owned()))?;
         if shared.is_none() || *shared == self.token {
@@ -98,19 +98,19 @@ impl EtcdConn {
         Ok(())
     }
 
-    async fn register(&mut self, body: &RequestBody<'_>) -> Result<ReplyBody, Lost> {
+    async fn register(&mut self, body: &RequestBody<'_>) -> Result<ReplyBody, RequestError> {
         let Some(post) = gateway::post(body, self.access.padding) else {
             let text = "the etcd client does not support this request".to_owned();
             return Err((ErrorCode::NOT_SUPPORTED, text));
         };
-        let mut answer = self.ask(post).await?;
-        answer.strip(self.access.padding);
-        answer.reply(body).map_err(malformed)
+        let mut response = self.exchange(post).await?;
+        response.strip(self.access.padding);
+        response.reply(body).map_err(malformed)
     }
 
     /// Sends a request, and logs in if necessary. A member forgets its tokens when it restarts. It checks the token before it proposes
     /// a request, so one that it rejected can be sent again.
-    pub(super) async fn ask(&mut self, post: Post) -> Result<Answer, Lost> {
+    pub(super) async fn exchange(&mut self, post: Post) -> Result<GatewayResponse, RequestError> {
         let mut result = self.post(&post).await;
         if let (Err((EXPIRED, _)), Some(login)) = (&result, &self.access.login) {
             self.log_in(login.clone()).await.map_err(without_effect)?;
@@ -123,7 +123,7 @@ impl EtcdConn {
     }
 
     /// Sends a request once. Only an error before it was sent is certain to have had no effect.
-    async fn post(&mut self, post: &Post) -> Result<Answer, Lost> {
+    async fn post(&mut self, post: &Post) -> Result<GatewayResponse, RequestError> {
         let deadline = self.deadline;
         let was_usable = std::mem::replace(&mut self.usable, false);
         let is_ready = was_usable && matches!(timeout_at(deadline, self.sender.ready()).await, Ok(Ok(())));
@@ -140,18 +140,18 @@ impl EtcdConn {
             )
         });
         let request = self.request(post, "");
-        let answered = timeout_at(deadline, async {
+        let received = timeout_at(deadline, async {
             let response = self.sender.send_request(request).await?;
             let status = response.status();
-            let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX)
+            let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX)
                 .collect()
                 .await?;
             Ok::<_, Box<dyn std::error::Error + Send + Sync>>((status, body.to_bytes()))
         });
-        let (status, body) = match answered.await {
+        let (status, body) = match received.await {
             Err(_) => return Err((ErrorCode::TIMEOUT, "the request timed out".to_owned())),
             Ok(Err(error)) => return Err(failure(&*error)),
-            Ok(Ok(answered)) => answered,
+            Ok(Ok(received)) => received,
         };
         self.usable = true;
         transcript::received(|| format!("HTTP {} {}", status.as_u16(), transcript::excerpt(&body)));
@@ -159,7 +159,7 @@ impl EtcdConn {
             check_tls(status.as_u16(), &String::from_utf8_lossy(&body))?;
             return Err(gateway::failure(status.as_u16(), &body));
         }
-        let answer: Answer =
+        let response: GatewayResponse =
             self.access
                 .namespace
                 .decode(&body)
@@ -168,8 +168,8 @@ impl EtcdConn {
                     true => (ErrorCode::CRASH, format!("the keep-alive stream failed: {error}")),
                     false => malformed(error.to_string()),
                 })?;
-        self.term = answer.result.as_deref().unwrap_or(&answer).header.raft_term;
-        Ok(answer)
+        self.term = response.result.as_deref().unwrap_or(&response).header.raft_term;
+        Ok(response)
     }
 }
 
@@ -186,11 +186,11 @@ impl Connection for EtcdConn {
     async fn call(&mut self, call: &Call<'_>) -> Completion {
         self.deadline = Instant::now() + call.timeout;
         let is_read = call.body.is_read();
-        let answered = match &call.body {
+        let result = match &call.body {
             RequestBody::Other { body, .. } => self.serve(body).await,
             body => self.register(body).await,
         };
-        match answered {
+        match result {
             Ok(body) => {
                 let served = Served {
                     node: Some(self.dest),
@@ -222,7 +222,7 @@ pub(super) async fn check_access(access: &Access, at: Endpoint) -> Result<(), St
             conn.log_in(login).await.map_err(no_status)?;
         }
         let body = json!({"key": gateway::text("r0"), "serializable": true});
-        conn.ask(Post {
+        conn.exchange(Post {
             path: "/v3/kv/range",
             body,
         })
@@ -231,10 +231,10 @@ pub(super) async fn check_access(access: &Access, at: Endpoint) -> Result<(), St
     };
     let is_external = access.is_external;
     match read.await {
-        Ok(answer) if is_external => {
+        Ok(response) if is_external => {
             access
                 .first_revision
-                .store(answer.header.revision, Ordering::Relaxed);
+                .store(response.header.revision, Ordering::Relaxed);
             Ok(())
         }
         Err(error) if is_external || access.login.is_some() || matches!(error, StatusError::Rejected(_)) => {
@@ -247,26 +247,26 @@ pub(super) async fn check_access(access: &Access, at: Endpoint) -> Result<(), St
 /// Asks a member for its status. It names its leader by an internal ID, so that is left out.
 pub(super) async fn status(access: &Access, of: Endpoint) -> Result<NodeStatus, StatusError> {
     let (mut conn, node) = (EtcdConn::connect(access, of).await?, of.node);
-    let answer = conn.ask(gateway::status()).await;
-    let answer = answer.map_err(|(code, text)| match code {
+    let response = conn.exchange(gateway::status()).await;
+    let response = response.map_err(|(code, text)| match code {
         ErrorCode::NOT_SUPPORTED => StatusError::Rejected(format!(
             "{text}; the etcd driver needs the JSON gateway at /v3, so use etcd 3.4 or later with --enable-grpc-gateway=true"
         )),
         _ => no_status((code, text)),
     })?;
-    let role = match answer.leader {
+    let role = match response.leader {
         0 => Role::Candidate,
-        leader if leader == answer.header.member_id => Role::Leader,
+        leader if leader == response.header.member_id => Role::Leader,
         _ => Role::Follower,
     };
     Ok(NodeStatus {
         role,
-        term: answer.header.raft_term,
+        term: response.header.raft_term,
         leader: (role == Role::Leader).then_some(node),
-        committed: Version(answer.raft_index),
-        applied: Version(answer.raft_applied_index),
+        committed: Version(response.raft_index),
+        applied: Version(response.raft_applied_index),
         // A member does not tell what it has logged beyond what is committed.
-        last: Version(answer.raft_index),
+        last: Version(response.raft_index),
         catch_up: CatchUp::None,
         incarnation: None,
         digest: None,

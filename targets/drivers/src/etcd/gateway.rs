@@ -85,7 +85,7 @@ pub(super) fn post(body: &RequestBody<'_>, padding: Padding) -> Option<Post> {
 
 /// An answer, as far as it matters here.
 #[derive(Debug, Default, Deserialize)]
-pub(super) struct Answer {
+pub(super) struct GatewayResponse {
     #[serde(default)]
     pub(super) header: Header,
     #[serde(default)]
@@ -109,7 +109,7 @@ pub(super) struct Answer {
     #[serde(default, deserialize_with = "number")]
     pub(super) deleted: u64,
     /// The only message of a streamed response.
-    pub(super) result: Option<Box<Answer>>,
+    pub(super) result: Option<Box<GatewayResponse>>,
     /// The leader's id; 0 where the member knows none.
     #[serde(default, deserialize_with = "number")]
     pub(super) leader: u64,
@@ -148,7 +148,7 @@ pub(super) struct KeyValue {
 #[derive(Debug, Default, Deserialize)]
 struct Inner {
     response_range: Option<Range>,
-    response_txn: Option<Box<Answer>>,
+    response_txn: Option<Box<GatewayResponse>>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -179,14 +179,14 @@ impl KeyValue {
 
     /// The value, where it is an integer.
     pub(super) fn integer(&self) -> Result<i64, String> {
-        let told = str::from_utf8(&self.value)
+        let parsed = str::from_utf8(&self.value)
             .ok()
             .and_then(|text| text.parse().ok());
-        told.ok_or_else(|| format!("{:?} is not an integer", String::from_utf8_lossy(&self.value)))
+        parsed.ok_or_else(|| format!("{:?} is not an integer", String::from_utf8_lossy(&self.value)))
     }
 }
 
-impl Answer {
+impl GatewayResponse {
     /// Removes the padding from the registers that it returns.
     pub(super) fn strip(&mut self, padding: Padding) {
         let ranges = self
@@ -208,7 +208,7 @@ impl Answer {
     }
 
     /// What a transaction came to that was a part of this one; this one itself, where it had none.
-    pub(super) fn instead(mut self) -> Self {
+    pub(super) fn innermost_txn(mut self) -> Self {
         let inner = self
             .responses
             .first_mut()
@@ -305,15 +305,15 @@ mod tests {
         to: 6,
     };
 
-    fn reply(request: &RequestBody<'_>, answer: &str) -> ReplyBody {
-        serde_json::from_str::<Answer>(answer)
+    fn reply(request: &RequestBody<'_>, response: &str) -> ReplyBody {
+        serde_json::from_str::<GatewayResponse>(response)
             .unwrap()
             .reply(request)
             .unwrap()
     }
 
     #[test]
-    fn a_read_tells_the_revision_of_the_write_that_it_saw() {
+    fn a_read_returns_the_revision_of_the_observed_write() {
         let read = RequestBody::Read {
             key: 1,
             read_mode: Some(SERIALIZABLE.into()),
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_compare_that_failed_tells_what_it_found() {
+    fn a_failed_compare_returns_the_current_value() {
         let header = r#""header":{"revision":"3","raft_term":"2"}"#;
         let done = format!(
             r#"{{{header},"succeeded":true,"responses":[{{"response_put":{{"header":{{"revision":"3"}}}}}}]}}"#
@@ -362,12 +362,12 @@ mod tests {
         };
         assert_eq!(code, ErrorCode::KEY_DOES_NOT_EXIST);
         // That it tells nothing is not that there is nothing.
-        let silent: Answer = serde_json::from_str(&format!("{{{header}}}")).unwrap();
+        let silent: GatewayResponse = serde_json::from_str(&format!("{{{header}}}")).unwrap();
         assert!(silent.reply(&CAS).is_err());
     }
 
     #[test]
-    fn only_what_was_not_understood_certainly_had_no_effect() {
+    fn only_an_invalid_request_fails_definitely() {
         let body = br#"{"error":"etcdserver: request timed out","message":"etcdserver: request timed out","code":14}"#;
         let (code, text) = failure(503, body);
         assert!(!code.is_definite());

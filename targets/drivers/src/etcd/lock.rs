@@ -7,10 +7,10 @@ use splitbrain_service::wire::{ErrorCode, ReplyBody};
 
 use super::client::EtcdConn;
 use super::gateway::{Post, is_of, put, text, txn};
-use crate::optimistic::{Lost, without_effect};
+use crate::optimistic::{RequestError, without_effect};
 
 /// The key of a lock.
-fn name(body: &Map<String, Value>) -> Result<String, Lost> {
+fn name(body: &Map<String, Value>) -> Result<String, RequestError> {
     Ok(format!("lock/{}", integer(body, "key")?))
 }
 
@@ -20,13 +20,13 @@ fn is_held() -> ReplyBody {
 
 impl EtcdConn {
     /// Takes the lock if nobody holds it, until it is released or the lease is over. The token is the revision.
-    pub(super) async fn acquire(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
+    pub(super) async fn acquire(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         let lock = name(body)?;
         let find = Post {
             path: "/v3/kv/range",
             body: json!({ "key": text(&lock), "serializable": true }),
         };
-        if !self.ask(find).await.map_err(without_effect)?.kvs.is_empty() {
+        if !self.exchange(find).await.map_err(without_effect)?.kvs.is_empty() {
             return Ok(is_held());
         }
         // Leases are counted in seconds. One that is longer than was asked for protects as well.
@@ -35,13 +35,18 @@ impl EtcdConn {
             path: "/v3/lease/grant",
             body: json!({ "TTL": seconds.to_string() }),
         };
-        let lease = self.ask(grant).await.map_err(without_effect)?.lease.to_string();
+        let lease = self
+            .exchange(grant)
+            .await
+            .map_err(without_effect)?
+            .lease
+            .to_string();
         let mut make = put(&lock, "");
         make["lease"] = lease.as_str().into();
         let acquire = txn(&[is_of(&lock, 0)], &[json!({ "requestPut": make })], &[]);
-        let answer = self.ask(acquire).await?;
-        if answer.succeeded {
-            let token = Content::Number(answer.header.revision as i64);
+        let response = self.exchange(acquire).await?;
+        if response.succeeded {
+            let token = Content::Number(response.header.revision as i64);
             let form = Form::Field("acquire_ok", "token");
             return Ok(ReplyBody::Other(form.answer(vec![token])));
         }
@@ -50,16 +55,16 @@ impl EtcdConn {
             body: json!({ "ID": lease }),
         };
         // Without any key it does nothing, and ends by itself if this fails.
-        let _ = self.ask(revoke).await;
+        let _ = self.exchange(revoke).await;
         Ok(is_held())
     }
 
     /// Gives the lock back, if this token still holds it.
-    pub(super) async fn release(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
+    pub(super) async fn release(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         let (lock, token) = (name(body)?, integer(body, "token")?.max(1) as u64);
         let remove = json!({ "requestDeleteRange": { "key": text(&lock) } });
         if self
-            .ask(txn(&[is_of(&lock, token)], &[remove], &[]))
+            .exchange(txn(&[is_of(&lock, token)], &[remove], &[]))
             .await?
             .succeeded
         {

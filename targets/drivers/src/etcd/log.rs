@@ -8,7 +8,7 @@ use splitbrain_service::wire::{ErrorCode, ReplyBody};
 use super::client::EtcdConn;
 use super::gateway::{KeyValue, Post, is_of, put, text, txn};
 use crate::client::malformed;
-use crate::optimistic::{Lost, without_effect};
+use crate::optimistic::{RequestError, without_effect};
 
 /// How many messages of each log a poll brings.
 const POLLED_MAX: usize = 100;
@@ -24,24 +24,24 @@ fn after(log: &str, offset: u64) -> String {
 }
 
 impl EtcdConn {
-    pub(super) async fn send(&mut self, log: &str, message: i64) -> Result<Content, Lost> {
+    pub(super) async fn send(&mut self, log: &str, message: i64) -> Result<Content, RequestError> {
         let end = end(log);
         let find = json!({ "key": text(&end) });
-        let look = Post {
+        let range_request = Post {
             path: "/v3/kv/range",
             body: find.clone(),
         };
-        let mut found = self.ask(look).await.map_err(without_effect)?.kvs;
+        let mut found = self.exchange(range_request).await.map_err(without_effect)?.kvs;
         loop {
             let last = found.first().map_or(0, |end| end.mod_revision);
             let send = [put(&after(log, last), message.to_string()), put(&end, "")];
             let send = send.map(|put| json!({ "requestPut": put }));
             let find = json!({ "requestRange": find });
-            let answer = self.ask(txn(&[is_of(&end, last)], &send, &[find])).await?;
-            if answer.succeeded {
-                return Ok(Content::Number(answer.header.revision as i64));
+            let response = self.exchange(txn(&[is_of(&end, last)], &send, &[find])).await?;
+            if response.succeeded {
+                return Ok(Content::Number(response.header.revision as i64));
             }
-            found = answer.ranges().flatten().collect();
+            found = response.ranges().flatten().collect();
         }
     }
 
@@ -50,7 +50,7 @@ impl EtcdConn {
         &mut self,
         logs: &[(String, u64)],
         is_serializable: bool,
-    ) -> Result<ReplyBody, Lost> {
+    ) -> Result<ReplyBody, RequestError> {
         let range = |(log, from): &(String, u64)| {
             let (first, beyond) = (after(log, from.saturating_sub(1)), format!("log/{log}0"));
             json!({ "requestRange": {
@@ -59,7 +59,7 @@ impl EtcdConn {
             }})
         };
         let found = self
-            .ask(txn(&[], &logs.iter().map(range).collect::<Vec<_>>(), &[]))
+            .exchange(txn(&[], &logs.iter().map(range).collect::<Vec<_>>(), &[]))
             .await?;
         let polled = logs.iter().zip(found.ranges()).map(|((log, from), found)| {
             let follows = after(log, from.saturating_sub(1));
@@ -67,22 +67,25 @@ impl EtcdConn {
                 let text = format!("offset {from} of log {log} does not follow a message");
                 return Err((ErrorCode::MALFORMED_REQUEST, text));
             }
-            Ok((log.clone(), found.iter().map(told).collect::<Result<_, _>>()?))
+            Ok((
+                log.clone(),
+                found.iter().map(message_to_json).collect::<Result<_, _>>()?,
+            ))
         });
-        let polled: serde_json::Map<String, Value> = polled.collect::<Result<_, Lost>>()?;
+        let polled: serde_json::Map<String, Value> = polled.collect::<Result<_, RequestError>>()?;
         if polled.len() != logs.len() {
             return Err(malformed("the response lacks some of the requested logs"));
         }
-        let answer = [
+        let response = [
             ("type".to_owned(), "poll_ok".into()),
             ("msgs".to_owned(), polled.into()),
         ];
-        Ok(ReplyBody::Other(answer.into_iter().collect()))
+        Ok(ReplyBody::Other(response.into_iter().collect()))
     }
 }
 
 /// A message with its offset.
-fn told(message: &KeyValue) -> Result<Value, Lost> {
+fn message_to_json(message: &KeyValue) -> Result<Value, RequestError> {
     let value = message.integer().map_err(malformed)?;
     Ok(json!([message.create_revision, value]))
 }

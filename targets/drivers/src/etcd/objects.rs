@@ -14,7 +14,7 @@ use super::client::EtcdConn;
 use super::gateway::{KeyValue, Post, is_of, put, text, txn};
 use crate::client::malformed;
 use crate::key_access::KeyAccess;
-use crate::optimistic::{self, Held, Lost, Store, decode, encode, name, without_effect};
+use crate::optimistic::{self, RequestError, Store, Versioned, decode, encode, name, without_effect};
 
 /// The elements of the set and of the queue are below these, up to the key that follows all that begin so.
 const SET: [&str; 2] = ["set/", "set0"];
@@ -26,7 +26,7 @@ const IDS: &str = "ids";
 
 impl EtcdConn {
     /// Answers a request of these fields.
-    pub(super) async fn serve(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
+    pub(super) async fn serve(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         match body.get("type").and_then(Value::as_str) {
             Some("acquire") => return self.acquire(body).await,
             Some("release") => return self.release(body).await,
@@ -47,7 +47,7 @@ impl EtcdConn {
             Ok(asked) => asked,
             Err((code, text)) => return Ok(ReplyBody::error(code, text)),
         };
-        let brought = match asked.steps.as_slice() {
+        let result = match asked.steps.as_slice() {
             [] => {
                 let text = "the etcd client does not support this request";
                 return Ok(ReplyBody::error(ErrorCode::NOT_SUPPORTED, text));
@@ -66,7 +66,7 @@ impl EtcdConn {
                 _ => return self.transact(&asked, is_serializable).await,
             },
         };
-        Ok(ReplyBody::Other(asked.form.answer(vec![brought])))
+        Ok(ReplyBody::Other(asked.form.answer(vec![result])))
     }
 
     async fn access_key(
@@ -74,7 +74,7 @@ impl EtcdConn {
         key: u64,
         access: KeyAccess,
         is_serializable: bool,
-    ) -> Result<ReplyBody, Lost> {
+    ) -> Result<ReplyBody, RequestError> {
         let (key, padding) = (format!("r{key}"), self.access.padding);
         let (path, body) = match access {
             KeyAccess::Get => (
@@ -84,13 +84,17 @@ impl EtcdConn {
             KeyAccess::Set(value) => ("/v3/kv/put", put(&key, padding.encode(value))),
             KeyAccess::Unset => ("/v3/kv/deleterange", json!({ "key": text(key) })),
         };
-        let mut response = self.ask(Post { path, body }).await?;
+        let mut response = self.exchange(Post { path, body }).await?;
         response.strip(padding);
         let found = response.kvs.first().map(KeyValue::integer).transpose();
         Ok(access.reply(found.map_err(malformed)?))
     }
 
-    async fn transact(&mut self, asked: &forms::Asked, is_serializable: bool) -> Result<ReplyBody, Lost> {
+    async fn transact(
+        &mut self,
+        asked: &forms::Asked,
+        is_serializable: bool,
+    ) -> Result<ReplyBody, RequestError> {
         let deadline = self.deadline;
         let mut keys = Keys {
             conn: self,
@@ -99,17 +103,17 @@ impl EtcdConn {
         optimistic::serve(&mut keys, asked, deadline).await
     }
 
-    async fn add(&mut self, element: i64) -> Result<Content, Lost> {
+    async fn add(&mut self, element: i64) -> Result<Content, RequestError> {
         self.put(&format!("{}{element}", SET[0]), "").await?;
         Ok(Content::Nothing)
     }
 
-    async fn elements(&mut self, is_serializable: bool) -> Result<Content, Lost> {
+    async fn elements(&mut self, is_serializable: bool) -> Result<Content, RequestError> {
         let [first, end] = SET.map(text);
         let body =
             json!({ "key": first, "range_end": end, "keys_only": true, "serializable": is_serializable });
         let path = "/v3/kv/range";
-        let found = self.ask(Post { path, body }).await?.kvs;
+        let found = self.exchange(Post { path, body }).await?.kvs;
         let element = |found: &KeyValue| {
             str::from_utf8(&found.key)
                 .ok()?
@@ -118,60 +122,64 @@ impl EtcdConn {
                 .ok()
         };
         let elements: Option<Vec<i64>> = found.iter().map(element).collect();
-        let strange = || malformed("the set contains an element that no client adds");
-        elements.map(Content::List).ok_or_else(strange)
+        let invalid = || malformed("the set contains an element that no client adds");
+        elements.map(Content::List).ok_or_else(invalid)
     }
 
     /// A write of its own has a revision of its own.
-    async fn new_id(&mut self) -> Result<Content, Lost> {
+    async fn new_id(&mut self) -> Result<Content, RequestError> {
         Ok(Content::Number(self.put(IDS, "").await? as i64))
     }
 
     /// Makes a key that nobody has made before. Its name is the time, so that it seldom meets another.
-    async fn enqueue(&mut self, value: i64) -> Result<Content, Lost> {
+    async fn enqueue(&mut self, value: i64) -> Result<Content, RequestError> {
         loop {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             let key = format!("{}{:020}", QUEUE[0], now.as_nanos());
             let enqueue = json!({ "requestPut": put(&key, value.to_string()) });
-            if self.ask(txn(&[is_of(&key, 0)], &[enqueue], &[])).await?.succeeded {
+            if self
+                .exchange(txn(&[is_of(&key, 0)], &[enqueue], &[]))
+                .await?
+                .succeeded
+            {
                 return Ok(Content::Nothing);
             }
         }
     }
 
     /// Removes the first key that is still there, of those that were found. All before them were gone then, and none comes back.
-    pub(super) async fn dequeue(&mut self) -> Result<Content, Lost> {
+    pub(super) async fn dequeue(&mut self) -> Result<Content, RequestError> {
         let [first, end] = QUEUE.map(text);
         let find = json!({ "requestRange": {
             "key": first, "range_end": end, "limit": FOUND_MAX.to_string(),
             "sort_order": "ASCEND", "sort_target": "CREATE",
         }});
-        let look = txn(&[], slice::from_ref(&find), &[]);
-        let mut answer = self.ask(look).await.map_err(without_effect)?;
+        let range_request = txn(&[], slice::from_ref(&find), &[]);
+        let mut response = self.exchange(range_request).await.map_err(without_effect)?;
         loop {
-            let strange = || malformed("the response lacks the contents of the queue");
-            let found = answer.ranges().next().ok_or_else(strange)?;
+            let invalid = || malformed("the response lacks the contents of the queue");
+            let found = response.ranges().next().ok_or_else(invalid)?;
             if found.is_empty() {
                 return Ok(Content::Nothing);
             }
-            answer = self.ask(take_first(&found, &find)).await?;
+            response = self.exchange(take_first(&found, &find)).await?;
             for key in &found {
-                if answer.succeeded {
+                if response.succeeded {
                     let value = key.integer().map_err(malformed)?;
                     return Ok(Content::Number(value));
                 }
-                answer = answer.instead();
+                response = response.innermost_txn();
             }
         }
     }
 
     /// Stores a value, and tells at which revision.
-    pub(super) async fn put(&mut self, key: &str, value: &str) -> Result<u64, Lost> {
+    pub(super) async fn put(&mut self, key: &str, value: &str) -> Result<u64, RequestError> {
         let post = Post {
             path: "/v3/kv/put",
             body: put(key, value),
         };
-        Ok(self.ask(post).await?.header.revision)
+        Ok(self.exchange(post).await?.header.revision)
     }
 }
 
@@ -179,14 +187,14 @@ impl EtcdConn {
 /// do not wait for each other.
 fn take_first(found: &[KeyValue], otherwise: &Value) -> Post {
     let remove = |key: &KeyValue| json!({ "requestDeleteRange": { "key": text(&key.key) } });
-    let is_there = |key: &KeyValue| is_of(&key.key, key.mod_revision);
-    let take = |instead: Value, key: &KeyValue| {
-        let Post { body, .. } = txn(&[is_there(key)], &[remove(key)], &[instead]);
+    let exists = |key: &KeyValue| is_of(&key.key, key.mod_revision);
+    let take = |on_failure: Value, key: &KeyValue| {
+        let Post { body, .. } = txn(&[exists(key)], &[remove(key)], &[on_failure]);
         json!({ "requestTxn": body })
     };
     let (first, rest) = found.split_first().expect("some were found");
-    let instead = rest.iter().rev().fold(otherwise.clone(), take);
-    txn(&[is_there(first)], &[remove(first)], &[instead])
+    let on_failure = rest.iter().rev().fold(otherwise.clone(), take);
+    txn(&[exists(first)], &[remove(first)], &[on_failure])
 }
 
 /// Objects that are a key each. A revision tells what a key holds from all that it ever held.
@@ -198,21 +206,21 @@ struct Keys<'a> {
 impl Store for Keys<'_> {
     type Version = u64;
 
-    async fn look(&mut self, objects: &[Object]) -> Result<Vec<Held<u64>>, Lost> {
+    async fn read_snapshot(&mut self, objects: &[Object]) -> Result<Vec<Versioned<u64>>, RequestError> {
         let range = |object| {
             let range = json!({ "key": text(name(object)), "serializable": self.is_serializable });
             json!({ "requestRange": range })
         };
-        let look = txn(&[], &objects.iter().map(range).collect::<Vec<_>>(), &[]);
-        let found = self.conn.ask(look).await?;
+        let range_request = txn(&[], &objects.iter().map(range).collect::<Vec<_>>(), &[]);
+        let found = self.conn.exchange(range_request).await?;
         let held: Vec<_> = found
             .ranges()
             .map(|found| match found.first() {
                 None => Ok((Content::Nothing, 0)),
                 Some(found) => Ok((decode(&found.value)?, found.mod_revision)),
             })
-            .map(|held| held.map(|(content, version)| Held { content, version }))
-            .collect::<Result<_, Lost>>()?;
+            .map(|held| held.map(|(content, version)| Versioned { content, version }))
+            .collect::<Result<_, RequestError>>()?;
         if held.len() != objects.len() {
             return Err(malformed("the response lacks some of the requested keys"));
         }
@@ -222,9 +230,9 @@ impl Store for Keys<'_> {
     async fn replace(
         &mut self,
         objects: &[Object],
-        before: &[Held<u64>],
+        before: &[Versioned<u64>],
         after: &[Content],
-    ) -> Result<bool, Lost> {
+    ) -> Result<bool, RequestError> {
         let each = || objects.iter().zip(before);
         let compare = each().map(|(object, held)| is_of(name(object), held.version));
         let changed = each()
@@ -233,6 +241,6 @@ impl Store for Keys<'_> {
         let changes =
             changed.map(|((object, _), after)| json!({ "requestPut": put(&name(object), encode(after)) }));
         let replace = txn(&compare.collect::<Vec<_>>(), &changes.collect::<Vec<_>>(), &[]);
-        Ok(self.conn.ask(replace).await?.succeeded)
+        Ok(self.conn.exchange(replace).await?.succeeded)
     }
 }

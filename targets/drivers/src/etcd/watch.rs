@@ -14,12 +14,12 @@ use splitbrain_service::wire::{ErrorCode, LineBuffer, ReplyBody};
 use tokio::time::{Instant, timeout_at};
 
 use super::access::Access;
-use super::client::{ANSWER_BYTES_MAX, EtcdConn, reply};
+use super::client::{EtcdConn, RESPONSE_BYTES_MAX, reply};
 use super::gateway::{Header, KeyValue, Post, number, text};
 use super::namespace::Namespace;
 use crate::client::malformed;
 use crate::http_client::open;
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 
 /// The prefix of the watched keys, and the end of their range.
 const WATCHED: [&str; 2] = ["watched/", "watched0"];
@@ -72,28 +72,31 @@ struct Event {
     kv: KeyValue,
 }
 
-fn watched_key(body: &Map<String, Value>) -> Result<String, Lost> {
+fn watched_key(body: &Map<String, Value>) -> Result<String, RequestError> {
     Ok(format!("{}{}", WATCHED[0], integer(body, "key")?))
 }
 
 impl EtcdConn {
-    pub(super) async fn put_watched(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
+    pub(super) async fn put_watched(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         let value = self.access.padding.encode(integer(body, "value")?);
         let revision = self.put(&watched_key(body)?, &value).await?;
         Ok(reply(json!({"type": "put_ok", "revision": revision})))
     }
 
-    pub(super) async fn delete_watched(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
+    pub(super) async fn delete_watched(
+        &mut self,
+        body: &Map<String, Value>,
+    ) -> Result<ReplyBody, RequestError> {
         let delete = Post {
             path: "/v3/kv/deleterange",
             body: json!({ "key": text(watched_key(body)?) }),
         };
-        let response = self.ask(delete).await?;
+        let response = self.exchange(delete).await?;
         let revision = (response.deleted > 0).then_some(response.header.revision);
         Ok(reply(json!({"type": "delete_ok", "revision": revision})))
     }
 
-    pub(super) async fn compact(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
+    pub(super) async fn compact(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         // This also protects an existing cluster from a caller that ignores `omits`.
         if self.access.omits_compaction {
             let text = "compaction is disabled by `compaction = false`, and on an existing cluster";
@@ -103,12 +106,12 @@ impl EtcdConn {
             path: "/v3/kv/compaction",
             body: json!({ "revision": integer(body, "revision")?.to_string() }),
         };
-        self.ask(compact).await?;
+        self.exchange(compact).await?;
         Ok(reply(json!({"type": "compact_ok"})))
     }
 
     /// The next events from a revision onward.
-    pub(super) async fn watch(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
+    pub(super) async fn watch(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         // For etcd, revision 0 means the current one.
         let from = integer(body, "from")?.max(1) as u64;
         let is_mvcc = body.get("workload").is_some_and(|name| name == "mvcc-watch");
@@ -122,12 +125,12 @@ impl EtcdConn {
         Ok(reply(json!({"type": "watch_ok", "events": events})))
     }
 
-    async fn open_watch(&mut self, from: u64, is_mvcc: bool) -> Result<Watch, Lost> {
+    async fn open_watch(&mut self, from: u64, is_mvcc: bool) -> Result<Watch, RequestError> {
         let [first, end] = WATCHED.map(text);
         if self.access.login.is_some() {
             // A watch does not report that its token has expired, so a read renews it first.
             let body = json!({ "key": first, "serializable": true });
-            self.ask(Post {
+            self.exchange(Post {
                 path: "/v3/kv/range",
                 body,
             })
@@ -161,20 +164,25 @@ impl EtcdConn {
             is_mvcc,
             is_cancelled: false,
             stream: response.into_body(),
-            received: LineBuffer::new(ANSWER_BYTES_MAX),
+            received: LineBuffer::new(RESPONSE_BYTES_MAX),
             _sender: sender,
         })
     }
 }
 
-fn failed(error: impl std::fmt::Display) -> Lost {
+fn failed(error: impl std::fmt::Display) -> RequestError {
     (ErrorCode::CRASH, format!("the watch failed: {error}"))
 }
 
 impl Watch {
     /// The next events. It stops reading after `limit` of them, but returns whole lines, because each line has all
     /// changes of its revisions.
-    async fn receive(&mut self, access: &Access, limit: u64, deadline: Instant) -> Result<Vec<Value>, Lost> {
+    async fn receive(
+        &mut self,
+        access: &Access,
+        limit: u64,
+        deadline: Instant,
+    ) -> Result<Vec<Value>, RequestError> {
         let mut events = Vec::new();
         let mut until = deadline.min(Instant::now() + FIRST_WITHIN);
         loop {
@@ -206,7 +214,7 @@ impl Watch {
     }
 }
 
-fn parse(namespace: &Namespace, line: &[u8]) -> Result<Response, Lost> {
+fn parse(namespace: &Namespace, line: &[u8]) -> Result<Response, RequestError> {
     let parsed: Line = namespace
         .decode(line)
         .map_err(|error| malformed(error.to_string()))?;
@@ -215,7 +223,7 @@ fn parse(namespace: &Namespace, line: &[u8]) -> Result<Response, Lost> {
 
 impl Response {
     /// Its events in the client protocol. Advances `next` past them.
-    fn events(&self, is_mvcc: bool, next: &mut u64) -> Result<Vec<Value>, Lost> {
+    fn events(&self, is_mvcc: bool, next: &mut u64) -> Result<Vec<Value>, RequestError> {
         if self.canceled {
             let mut text = format!("etcd cancelled the watch: {}", self.cancel_reason);
             match self.compact_revision {
@@ -250,7 +258,7 @@ mod tests {
     use super::*;
 
     /// The events of a line for a watch from revision 5, and the revision at which it then resumes.
-    fn events(is_mvcc: bool, result: &str) -> Result<(Value, u64), Lost> {
+    fn events(is_mvcc: bool, result: &str) -> Result<(Value, u64), RequestError> {
         let (line, mut next) = (format!(r#"{{"result":{result}}}"#), 5);
         let events = parse(&Namespace::default(), line.as_bytes())?.events(is_mvcc, &mut next)?;
         Ok((events.into(), next))

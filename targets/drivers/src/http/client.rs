@@ -14,7 +14,7 @@ use super::mapping::{Received, as_integer};
 use crate::client::{Client, Context, UNAUTHORIZED, before_write, malformed, unsupported};
 use crate::driver::Endpoint;
 use crate::http_client::{HttpClient, Request, Response};
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 
 /// Redirects that ask to repeat a request which was not executed (RFC 9110, section 15.4). 302 and 303 may follow its execution.
 const REDIRECTS: [u16; 3] = [301, 307, 308];
@@ -49,12 +49,12 @@ pub fn limits() -> impl Iterator<Item = (&'static str, &'static str)> {
 
 /// No failure is definite after a redirect: a server may redirect because it has forwarded the request and received no
 /// response.
-fn after_redirect(text: &str) -> Lost {
+fn after_redirect(text: &str) -> RequestError {
     (ErrorCode::CRASH, format!("after a redirect: {text}"))
 }
 
 /// The error for a response that lacks a part. It is a finding, unless a lost connection explains it.
-fn undecodable(response: &Response, text: String) -> Lost {
+fn undecodable(response: &Response, text: String) -> RequestError {
     match response.may_be_truncated() {
         true => (
             ErrorCode::CRASH,
@@ -75,7 +75,11 @@ impl DeclaredClient {
     }
 
     /// Returns the response, and whether it followed a redirect.
-    async fn send(&mut self, mut request: Request, is_update: bool) -> Result<(Response, bool), Lost> {
+    async fn send(
+        &mut self,
+        mut request: Request,
+        is_update: bool,
+    ) -> Result<(Response, bool), RequestError> {
         request.headers.extend(self.config.authorization.clone());
         let scheme = self.config.connector.tls().map_or("http", |_| "https");
         let mut client = &mut self.own;
@@ -120,7 +124,7 @@ impl DeclaredClient {
         key: &str,
         values: &[(&str, Value)],
         read_mode: &str,
-    ) -> Result<Option<Received>, Lost> {
+    ) -> Result<Option<Received>, RequestError> {
         let config = Arc::clone(&self.config);
         let operation = config.operations.get(key).ok_or_else(unsupported)?;
         let mut variables = config.hosts.get(self.at.node).variables.clone();
@@ -148,11 +152,11 @@ impl DeclaredClient {
             }
             return Ok(None);
         }
-        let meets_ok = operation.ok.as_ref().map(|ok| ok.holds_for_result(&received));
+        let matches_ok = operation.ok.as_ref().map(|ok| ok.holds_for_result(&received));
         if operation.definite.holds(&received) {
             let mut text = received.response.describe();
             // Either condition may be meant as an exception to the other.
-            if meets_ok == Some(true) {
+            if matches_ok == Some(true) {
                 let advice = format!("it meets both `ok` and `definite` of `{key}`; make them exclusive");
                 return Err((ErrorCode::CRASH, format!("{text} ({advice})")));
             }
@@ -165,7 +169,7 @@ impl DeclaredClient {
                 (ErrorCode::ABORT, text)
             });
         }
-        match meets_ok {
+        match matches_ok {
             None if received.response.is_success() && !received.looks_like_error() => Ok(Some(received)),
             Some(true) => Ok(Some(received)),
             _ if received.response.is_success() => Err((
@@ -179,7 +183,7 @@ impl DeclaredClient {
         }
     }
 
-    fn misfit(&self, key: &str, received: &Received, expected: &str) -> Lost {
+    fn type_mismatch(&self, key: &str, received: &Received, expected: &str) -> RequestError {
         undecodable(
             &received.response,
             format!(
@@ -191,7 +195,7 @@ impl DeclaredClient {
     }
 
     /// The integer in a response, or `None` if there is no value.
-    fn integer(&self, key: &str, received: Option<&Received>) -> Result<Option<i64>, Lost> {
+    fn integer(&self, key: &str, received: Option<&Received>) -> Result<Option<i64>, RequestError> {
         let Some(received) = received else {
             return Ok(None);
         };
@@ -203,12 +207,12 @@ impl DeclaredClient {
                     Ok(_) => "a signed 64-bit integer",
                     Err(_) => "an integer",
                 };
-                self.misfit(key, received, expected)
+                self.type_mismatch(key, received, expected)
             }),
         }
     }
 
-    fn list(&self, key: &str, received: &Received) -> Result<Vec<i64>, Lost> {
+    fn list(&self, key: &str, received: &Received) -> Result<Vec<i64>, RequestError> {
         let value = match self.config.operations[key].value.select(received) {
             Some(Value::String(text)) => serde_json::from_str(&text).ok(),
             // The variable `json` is also null if the body is not JSON.
@@ -219,13 +223,13 @@ impl DeclaredClient {
             Value::Null => Some(Vec::new()),
             value => value.as_array()?.iter().map(as_integer).collect(),
         });
-        list.ok_or_else(|| self.misfit(key, received, "a list of integers"))
+        list.ok_or_else(|| self.type_mismatch(key, received, "a list of integers"))
     }
 }
 
 #[async_trait]
 impl Client for DeclaredClient {
-    async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, Lost> {
+    async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, RequestError> {
         let received = self
             .perform("read", &[("key", key.into())], context.read_mode)
             .await?;
@@ -241,13 +245,19 @@ impl Client for DeclaredClient {
         Ok(value)
     }
 
-    async fn write(&mut self, key: u64, value: i64, _context: Context<'_>) -> Result<(), Lost> {
+    async fn write(&mut self, key: u64, value: i64, _context: Context<'_>) -> Result<(), RequestError> {
         self.perform("write", &[("key", key.into()), ("value", value.into())], "")
             .await
             .map(drop)
     }
 
-    async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
+    async fn cas(
+        &mut self,
+        key: u64,
+        from: i64,
+        to: i64,
+        context: Context<'_>,
+    ) -> Result<bool, RequestError> {
         let mut values = vec![
             ("key", key.into()),
             ("from", from.into()),
@@ -278,7 +288,7 @@ impl Client for DeclaredClient {
         Ok(self.perform("cas", &values, "").await?.is_some())
     }
 
-    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, RequestError> {
         let [step] = steps else {
             return Err(unsupported());
         };

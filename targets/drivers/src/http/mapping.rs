@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use crate::client::malformed;
 use crate::http_client::{Request, Response};
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 use crate::settings::{SettingError, Table};
 use crate::template::Variables;
 
@@ -120,7 +120,7 @@ impl Declared {
             .any(|(_, template)| template.contains(variable))
     }
 
-    pub(crate) fn render(&self, variables: &Variables) -> Result<Request, Lost> {
+    pub(crate) fn render(&self, variables: &Variables) -> Result<Request, RequestError> {
         let render = |template: &str| {
             let rendered = variables.render(template);
             rendered.map_err(|error| {
@@ -137,7 +137,7 @@ impl Declared {
         Ok(Request {
             method: self.method.clone(),
             target: render(&self.target)?,
-            headers: headers.collect::<Result<_, Lost>>()?,
+            headers: headers.collect::<Result<_, RequestError>>()?,
             body: render(&self.body)?,
         })
     }

@@ -21,7 +21,7 @@ use crate::client::{
     unsupported,
 };
 use crate::driver::Endpoint;
-use crate::optimistic::{Lost, name, without_effect};
+use crate::optimistic::{RequestError, name, without_effect};
 use crate::padding::Padding;
 use crate::transcript;
 
@@ -62,7 +62,7 @@ impl MongoClient {
         }
     }
 
-    async fn local(&mut self) -> Result<&mut Link, Lost> {
+    async fn local(&mut self) -> Result<&mut Link, RequestError> {
         let link = match self.local.take() {
             Some(link) => link,
             None => self.config.open(self.at.addr).await?,
@@ -71,7 +71,7 @@ impl MongoClient {
     }
 
     /// The connection for an operation.
-    async fn link(&mut self, context: Context<'_>) -> Result<&mut Link, Lost> {
+    async fn link(&mut self, context: Context<'_>) -> Result<&mut Link, RequestError> {
         if context.read_mode == SECONDARY {
             self.server = Some(self.at.node);
             return self.local().await;
@@ -87,7 +87,7 @@ impl MongoClient {
         Ok(&mut self.primary.insert(primary).1)
     }
 
-    async fn route(&mut self, known: Option<Link>) -> Result<(NodeId, Link, Instant), Lost> {
+    async fn route(&mut self, known: Option<Link>) -> Result<(NodeId, Link, Instant), RequestError> {
         let (config, at) = (Arc::clone(&self.config), self.at);
         let (node, addr) = config.locate(self.local().await?, at).await?;
         let link = match known {
@@ -103,7 +103,11 @@ impl MongoClient {
     }
 
     /// Runs one command outside a transaction.
-    async fn run(&mut self, (name, mut fields): Request, context: Context<'_>) -> Result<Value, Lost> {
+    async fn run(
+        &mut self,
+        (name, mut fields): Request,
+        context: Context<'_>,
+    ) -> Result<Value, RequestError> {
         fields[name] = self.config.collection.as_str().into();
         fields["$db"] = self.config.database.as_str().into();
         let write_concern = self.config.write_concern.clone();
@@ -122,7 +126,11 @@ impl MongoClient {
         link.succeed(name, &fields).await
     }
 
-    async fn transaction(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+    async fn transaction(
+        &mut self,
+        steps: &[Step],
+        context: Context<'_>,
+    ) -> Result<Vec<Content>, RequestError> {
         let (config, session) = (Arc::clone(&self.config), self.session.clone());
         let number = config.transactions.fetch_add(1, Ordering::Relaxed) + 1;
         let in_transaction = |mut fields: Value, database: &str| {
@@ -169,7 +177,7 @@ impl MongoClient {
 
 /// A standalone server has only the read concern `local`, which can return a write that a crash then loses. As the read concern
 /// `linearizable` does, this waits for a later write to become durable.
-async fn durable_find(link: &mut Link, fields: &Value) -> Result<Value, Lost> {
+async fn durable_find(link: &mut Link, fields: &Value) -> Result<Value, RequestError> {
     let response = link.succeed("find", fields).await?;
     let (name, mut barrier) = update(&json!({"_id": "barrier"}), &json!({"$inc": {"v": 1}}), true);
     barrier[name] = fields["find"].clone();
@@ -193,7 +201,7 @@ fn update(filter: &Value, change: &Value, upsert: bool) -> Request {
     )
 }
 
-fn request_of(step: &Step) -> Result<Request, Lost> {
+fn request_of(step: &Step) -> Result<Request, RequestError> {
     let id = name(step.object());
     let modify = |change: Value, fields: Value, new: bool| {
         let fields = json!({
@@ -222,7 +230,7 @@ fn request_of(step: &Step) -> Result<Request, Lost> {
     })
 }
 
-fn content_of(step: &Step, response: &Value) -> Result<Content, Lost> {
+fn content_of(step: &Step, response: &Value) -> Result<Content, RequestError> {
     let content = |value: &Value| match value {
         Value::Null => Some(Content::Nothing),
         Value::Array(list) => list
@@ -250,14 +258,14 @@ fn found(response: &Value) -> Option<&Value> {
     Some(batch.first().unwrap_or(&Value::Null))
 }
 
-fn unexpected(response: &Value) -> Lost {
+fn unexpected(response: &Value) -> RequestError {
     let response = transcript::excerpt(response.to_string().as_bytes());
     malformed(format!("the response {response} does not match the command"))
 }
 
 #[async_trait]
 impl Client for MongoClient {
-    async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, Lost> {
+    async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, RequestError> {
         let response = self.run(find(&register_name(key), &json!({})), context).await?;
         let padding = self.config.padding;
         match found(&response).map(|document| (document, &document["v"])) {
@@ -270,7 +278,7 @@ impl Client for MongoClient {
         }
     }
 
-    async fn write(&mut self, key: u64, value: i64, context: Context<'_>) -> Result<(), Lost> {
+    async fn write(&mut self, key: u64, value: i64, context: Context<'_>) -> Result<(), RequestError> {
         let request = update(
             &json!({"_id": register_name(key)}),
             &json!({"$set": {"v": self.stored(value)}}),
@@ -279,7 +287,13 @@ impl Client for MongoClient {
         self.run(request, context).await.map(drop)
     }
 
-    async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
+    async fn cas(
+        &mut self,
+        key: u64,
+        from: i64,
+        to: i64,
+        context: Context<'_>,
+    ) -> Result<bool, RequestError> {
         let request = update(
             &json!({"_id": register_name(key), "v": self.stored(from)}),
             &json!({"$set": {"v": self.stored(to)}}),
@@ -292,7 +306,7 @@ impl Client for MongoClient {
             .ok_or_else(|| unexpected(&response))
     }
 
-    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, RequestError> {
         if steps
             .iter()
             .any(|step| matches!(step.object().kind, Kind::Key | Kind::Account))

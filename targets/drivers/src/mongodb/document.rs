@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_document_is_decoded_whole_or_not_at_all() {
+    fn a_truncated_document_is_not_decoded() {
         let nested = json!({"list": [1, 2.5, i64::MIN], "flag": true, "none": null, "data": {BINARY: "a"}});
         let bytes = of([("z", &nested)].into_iter()).to_vec().unwrap();
         assert_eq!(decode(&bytes), Some(json!({"z": nested})));

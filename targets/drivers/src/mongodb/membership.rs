@@ -11,7 +11,7 @@ use super::wire::Link;
 use crate::client::{unavailable, within};
 use crate::driver::Endpoint;
 use crate::membership::{Member, Membership};
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 use crate::status::StatusError;
 
 /// The entries of the removed members, by `host`. A member that returns gets its priority, votes and tags back.
@@ -52,7 +52,7 @@ fn successor(mut config: Map<String, Value>, members: Vec<Value>) -> Map<String,
     config
 }
 
-async fn configuration(link: &mut Link) -> Result<Value, Lost> {
+async fn configuration(link: &mut Link) -> Result<Value, RequestError> {
     let command = json!({"replSetGetConfig": 1, "$db": "admin"});
     Ok(link.succeed("replSetGetConfig", &command).await?["config"].take())
 }
@@ -64,7 +64,7 @@ impl Config {
         at: Endpoint,
         member: &Member,
         edit: impl FnOnce(&mut Vec<Value>),
-    ) -> Result<(), Lost> {
+    ) -> Result<(), RequestError> {
         let (primary, addr) = self.locate(&mut self.open(at.addr).await?, at).await?;
         let mut link = self.open(addr).await?;
         let current = configuration(&mut link).await?;

@@ -22,7 +22,7 @@ use crate::client::{Calls, unavailable, within};
 use crate::connector::Connector;
 use crate::driver::{Action, Connection, Driver, Endpoint, ReadMode, not_configured};
 use crate::membership::Membership;
-use crate::optimistic::{Lost, without_effect};
+use crate::optimistic::{RequestError, without_effect};
 use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{Hosts, SettingError, Settings, scalar};
 use crate::status::{NodeStatus, StatusError};
@@ -84,7 +84,7 @@ impl MongoDb {
 
 impl Config {
     /// Connects to a server and authenticates.
-    async fn open(&self, addr: SocketAddr) -> Result<Link, Lost> {
+    async fn open(&self, addr: SocketAddr) -> Result<Link, RequestError> {
         let mut link = Link::open(&self.connector, addr).await?;
         if let Some(account) = &self.account {
             transcript::unless_ok(account.log_in(&mut link))
@@ -95,7 +95,7 @@ impl Config {
     }
 
     /// The primary, according to the server at `at`.
-    async fn locate(&self, link: &mut Link, at: Endpoint) -> Result<(NodeId, SocketAddr), Lost> {
+    async fn locate(&self, link: &mut Link, at: Endpoint) -> Result<(NodeId, SocketAddr), RequestError> {
         let hello = link.hello().await?;
         match hello["primary"].as_str() {
             _ if hello["ismaster"] == true => Ok((at.node, at.addr)),
@@ -105,7 +105,7 @@ impl Config {
     }
 
     /// Initiates the replica set if it has no configuration, and creates the collection once there is a primary.
-    async fn prepare(&self, at: Endpoint) -> Result<(), Lost> {
+    async fn prepare(&self, at: Endpoint) -> Result<(), RequestError> {
         let mut link = self.open(at.addr).await?;
         let hello = link.hello().await?;
         if !self.shards.is_empty() {

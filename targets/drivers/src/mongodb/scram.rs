@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::document::{BINARY, INT32};
 use super::wire::{Link, accepted};
 use crate::client::{UNAUTHORIZED, malformed};
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 
 /// The account does not exist or has another password, or lacks this mechanism.
 const REJECTIONS: [i64; 2] = [18, 334];
@@ -50,7 +50,7 @@ impl Account {
         }
     }
 
-    pub(super) async fn log_in(&self, link: &mut Link) -> Result<(), Lost> {
+    pub(super) async fn log_in(&self, link: &mut Link) -> Result<(), RequestError> {
         let random = rand::generate::<[u8; 18]>(&rand::SystemRandom::new());
         let nonce = STANDARD.encode(
             random
@@ -88,7 +88,7 @@ impl Account {
         name: &str,
         mut fields: Value,
         payload: &str,
-    ) -> Result<Value, Lost> {
+    ) -> Result<Value, RequestError> {
         fields["payload"] = json!({BINARY: payload});
         fields["$db"] = self.database.as_str().into();
         let response = link.run(name, &fields).await?;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::Config;
 use super::wire::Link;
 use crate::client::unavailable;
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 
 pub(super) const MOVE_CHUNK: &str = "move-chunk";
 /// The number of chunks. A range cannot return to a shard for 15 minutes, so a run needs several.
@@ -19,7 +19,7 @@ impl Config {
     }
 
     /// Adds the shards, and distributes the collection over them by the hash of its IDs. It can be repeated.
-    pub(super) async fn shard(&self, router: &mut Link) -> Result<(), Lost> {
+    pub(super) async fn shard(&self, router: &mut Link) -> Result<(), RequestError> {
         for shard in &self.shards {
             router
                 .succeed("addShard", &json!({"addShard": shard, "$db": "admin"}))
@@ -42,7 +42,7 @@ impl Config {
     }
 
     /// Moves the next chunk to another shard, and returns a sentence about that.
-    pub(super) async fn move_chunk(&self, router: &mut Link) -> Result<String, Lost> {
+    pub(super) async fn move_chunk(&self, router: &mut Link) -> Result<String, RequestError> {
         let mut chunks = chunks(router).await?;
         // The outer bounds are not numbers.
         chunks.retain(|chunk| chunk["min"]["_id"].is_i64() && chunk["max"]["_id"].is_i64());
@@ -73,7 +73,7 @@ impl Config {
 }
 
 /// The chunks of the hashed collections.
-async fn chunks(router: &mut Link) -> Result<Vec<Value>, Lost> {
+async fn chunks(router: &mut Link) -> Result<Vec<Value>, RequestError> {
     let filter = json!({"$or": [{"min._id": {"$type": "long"}}, {"max._id": {"$type": "long"}}]});
     let command = json!({"find": "chunks", "filter": filter, "singleBatch": true, "$db": "config"});
     let response = router.succeed("find", &command).await?;

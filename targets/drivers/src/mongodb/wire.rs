@@ -8,9 +8,9 @@ use splitbrain_service::wire::ErrorCode;
 use tokio::io::{AsyncReadExt as _, BufReader};
 
 use super::document;
-use crate::client::{RESPONSE_BYTES_MAX, UNAUTHORIZED, broken, dial, malformed, unavailable};
+use crate::client::{RESPONSE_BYTES_MAX, UNAUTHORIZED, connection_failed, dial, malformed, unavailable};
 use crate::connector::Connector;
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 use crate::stream::Stream;
 use crate::transcript;
 
@@ -33,7 +33,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) async fn open(connector: &Connector, addr: SocketAddr) -> Result<Self, Lost> {
+    pub(super) async fn open(connector: &Connector, addr: SocketAddr) -> Result<Self, RequestError> {
         Ok(Self {
             addr,
             stream: BufReader::new(dial(connector, addr).await?),
@@ -42,7 +42,7 @@ impl Link {
     }
 
     /// Runs the command `name`, which is one of its `fields`. The response may be an error.
-    pub(super) async fn run(&mut self, name: &str, fields: &Value) -> Result<Value, Lost> {
+    pub(super) async fn run(&mut self, name: &str, fields: &Value) -> Result<Value, RequestError> {
         transcript::sent(|| format!("{} {fields}", self.addr));
         let mut message = vec![0; PREFIX_BYTES];
         // The name of the command must be the first field.
@@ -58,10 +58,17 @@ impl Link {
         let length = message.len() as u32;
         message[..4].copy_from_slice(&length.to_le_bytes());
         message[12..16].copy_from_slice(&OP_MSG.to_le_bytes());
-        self.stream.get_mut().send(&message).await.map_err(broken)?;
+        self.stream
+            .get_mut()
+            .send(&message)
+            .await
+            .map_err(connection_failed)?;
 
         let mut prefix = [0; PREFIX_BYTES];
-        self.stream.read_exact(&mut prefix).await.map_err(broken)?;
+        self.stream
+            .read_exact(&mut prefix)
+            .await
+            .map_err(connection_failed)?;
         let addr = self.addr;
         let invalid = || {
             malformed(format!(
@@ -73,19 +80,22 @@ impl Link {
             return Err(invalid());
         }
         message.resize(length - PREFIX_BYTES, 0);
-        self.stream.read_exact(&mut message).await.map_err(broken)?;
+        self.stream
+            .read_exact(&mut message)
+            .await
+            .map_err(connection_failed)?;
         let response = document::decode(&message).ok_or_else(invalid)?;
         transcript::received(|| without_metadata(&response).to_string());
         Ok(response)
     }
 
     /// Runs a command that must succeed.
-    pub(super) async fn succeed(&mut self, name: &str, fields: &Value) -> Result<Value, Lost> {
+    pub(super) async fn succeed(&mut self, name: &str, fields: &Value) -> Result<Value, RequestError> {
         accepted(self.run(name, fields).await?)
     }
 
     /// The server's view of its replica set.
-    pub(super) async fn hello(&mut self) -> Result<Value, Lost> {
+    pub(super) async fn hello(&mut self) -> Result<Value, RequestError> {
         // `hello` is missing before 4.2.10, and all versions accept the older name.
         let hello = self
             .succeed("isMaster", &json!({"isMaster": 1, "$db": "admin"}))
@@ -111,7 +121,7 @@ fn without_metadata(response: &Value) -> Value {
 }
 
 /// The response, unless it reports an error. docs/reference/drivers.md has the sources of the definite ones.
-pub(super) fn accepted(response: Value) -> Result<Value, Lost> {
+pub(super) fn accepted(response: Value) -> Result<Value, RequestError> {
     let describe = |error: &Value| {
         format!(
             "{} ({})",

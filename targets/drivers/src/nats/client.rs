@@ -12,14 +12,14 @@ use tokio::io::AsyncReadExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::stream::late_response;
-use super::wire::{Said, next};
+use super::wire::{ServerMessage, next};
 use super::{CLUSTER, Nats};
 use crate::call::{Call, Completion};
 use crate::client::{is_malformed, malformed};
 use crate::connector::rejected;
 use crate::driver::{Connection, Endpoint, LateResponse};
 use crate::late::{Late, linger};
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 use crate::padding::Padding;
 use crate::stream::Stream;
 use crate::{tls, transcript};
@@ -49,13 +49,13 @@ pub(super) struct NatsConn {
     received: Vec<u8>,
     /// No other client of the cluster has it.
     inbox: String,
-    asked: u64,
+    last_request: u64,
     /// The number of the first request of the last exchange that has no response.
     awaited: u64,
     late: Late<()>,
     usable: bool,
     /// Whether all was sent of what was last begun: else the server takes what follows for the rest.
-    is_said: bool,
+    is_fully_sent: bool,
     dest: NodeId,
     pub(super) server_name: String,
     pub(super) key_prefix: String,
@@ -76,7 +76,7 @@ impl NatsConn {
         // The server sends INFO before the TLS handshake.
         let info: Info = loop {
             match next(&mut received).map_err(io::Error::other)? {
-                Some(Said::Info(info)) => break serde_json::from_str(&info)?,
+                Some(ServerMessage::Info(info)) => break serde_json::from_str(&info)?,
                 None if socket.read_buf(&mut received).await? > 0 => {}
                 _ => return Err(io::Error::other("the server did not send INFO")),
             }
@@ -94,11 +94,11 @@ impl NatsConn {
             stream: driver.connector.secure(socket, addr).await?,
             received,
             inbox: String::new(),
-            asked: 0,
+            last_request: 0,
             awaited: 0,
             late: Late::new(),
             usable: true,
-            is_said: true,
+            is_fully_sent: true,
             dest,
             server_name: info.server_name,
             key_prefix: driver.key_prefix.clone(),
@@ -123,41 +123,45 @@ impl NatsConn {
             options["auth_token"] = json!(token);
         }
         let hello = format!("CONNECT {options}\r\nSUB {}.* 1\r\nPING\r\n", conn.inbox);
-        conn.say(hello.as_bytes()).await?;
+        conn.send_bytes(hello.as_bytes()).await?;
         loop {
-            match conn.hear().await? {
-                Said::Pong => return Ok(conn),
-                Said::Trouble(text) if text.eq_ignore_ascii_case("Authorization Violation") => {
+            match conn.receive().await? {
+                ServerMessage::Pong => return Ok(conn),
+                ServerMessage::Error(text) if text.eq_ignore_ascii_case("Authorization Violation") => {
                     return Err(rejected(format!(
                         "{text}; check `user` and `password`, or `token`, in [client]"
                     )));
                 }
-                Said::Trouble(text) => return Err(io::Error::other(text)),
+                ServerMessage::Error(text) => return Err(io::Error::other(text)),
                 _ => {}
             }
         }
     }
 
     /// Publishes a request and awaits its answer. Only one that nobody was there to take certainly had no effect.
-    pub(super) async fn ask(&mut self, subject: &str, payload: &[u8]) -> Result<Vec<u8>, Lost> {
-        let mut answers = self.ask_all(subject, &[payload]).await?;
-        Ok(answers.pop().unwrap_or_default())
+    pub(super) async fn request(&mut self, subject: &str, payload: &[u8]) -> Result<Vec<u8>, RequestError> {
+        let mut responses = self.request_all(subject, &[payload]).await?;
+        Ok(responses.pop().unwrap_or_default())
     }
 
     /// Publishes requests of one kind at once, and awaits all their answers, which come in the order of the requests.
-    pub(super) async fn ask_all(&mut self, subject: &str, payloads: &[&[u8]]) -> Result<Vec<Vec<u8>>, Lost> {
+    pub(super) async fn request_all(
+        &mut self,
+        subject: &str,
+        payloads: &[&[u8]],
+    ) -> Result<Vec<Vec<u8>>, RequestError> {
         if !self.usable {
             let text = "the connection was lost before the request".to_owned();
             return Err((ErrorCode::NODE_NOT_FOUND, text));
         }
         self.usable = false;
-        let first = self.asked + 1;
+        let first = self.last_request + 1;
         let mut requests = Vec::new();
         for payload in payloads {
-            self.asked += 1;
+            self.last_request += 1;
             transcript::sent(|| format!("PUB {subject} {}", transcript::excerpt(payload)));
-            let (inbox, asked, len) = (&self.inbox, self.asked, payload.len());
-            requests.extend_from_slice(format!("PUB {subject} {inbox}.{asked} {len}\r\n").as_bytes());
+            let (inbox, last_request, len) = (&self.inbox, self.last_request, payload.len());
+            requests.extend_from_slice(format!("PUB {subject} {inbox}.{last_request} {len}\r\n").as_bytes());
             requests.extend_from_slice(payload);
             requests.extend_from_slice(b"\r\n");
         }
@@ -165,15 +169,15 @@ impl NatsConn {
         match timeout_at(deadline, self.exchange(&requests, first, payloads.len())).await {
             // A late response has another subject than those of later requests.
             Err(_) => {
-                self.usable = self.is_said;
+                self.usable = self.is_fully_sent;
                 Err((ErrorCode::TIMEOUT, "the request timed out".to_owned()))
             }
             Ok(Err(error)) if is_malformed(&error) => Err(malformed(error.to_string())),
             Ok(Err(error)) => Err((ErrorCode::CRASH, format!("the connection failed: {error}"))),
-            Ok(Ok(answers)) => {
+            Ok(Ok(responses)) => {
                 self.usable = true;
                 let text = || format!("no responders for {subject}");
-                answers.ok_or_else(|| (ErrorCode::TEMPORARILY_UNAVAILABLE, text()))
+                responses.ok_or_else(|| (ErrorCode::TEMPORARILY_UNAVAILABLE, text()))
             }
         }
     }
@@ -185,61 +189,61 @@ impl NatsConn {
         first: u64,
         count: usize,
     ) -> io::Result<Option<Vec<Vec<u8>>>> {
-        self.say(requests).await?;
-        let mut answers: Vec<Option<Vec<u8>>> = vec![None; count];
-        while let Some(missing) = answers.iter().position(Option::is_none) {
+        self.send_bytes(requests).await?;
+        let mut responses: Vec<Option<Vec<u8>>> = vec![None; count];
+        while let Some(missing) = responses.iter().position(Option::is_none) {
             self.awaited = first + missing as u64;
-            match self.hear().await? {
-                Said::Message {
+            match self.receive().await? {
+                ServerMessage::Message {
                     subject,
-                    is_unserved,
+                    has_no_responders,
                     payload,
                 } => {
                     let number = request_number(&subject);
                     let at = number.and_then(|number| usize::try_from(number.checked_sub(first)?).ok());
                     // Any other one is a late response.
-                    let Some(answer) = at.and_then(|at| answers.get_mut(at)) else {
+                    let Some(response) = at.and_then(|at| responses.get_mut(at)) else {
                         continue;
                     };
-                    if is_unserved {
+                    if has_no_responders {
                         return Ok(None);
                     }
                     transcript::received(|| transcript::excerpt(&payload));
-                    *answer = Some(payload);
+                    *response = Some(payload);
                 }
-                Said::Trouble(text) => return Err(io::Error::other(text)),
+                ServerMessage::Error(text) => return Err(io::Error::other(text)),
                 _ => {}
             }
         }
-        Ok(Some(answers.into_iter().flatten().collect()))
+        Ok(Some(responses.into_iter().flatten().collect()))
     }
 
-    async fn say(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.is_said = false;
+    async fn send_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.is_fully_sent = false;
         self.stream.send(bytes).await?;
-        self.is_said = true;
+        self.is_fully_sent = true;
         Ok(())
     }
 
     /// The next thing that the server says, but for its questions whether somebody is there, which are answered. May be given up at any
     /// moment: what has arrived is kept.
-    async fn hear(&mut self) -> io::Result<Said> {
+    async fn receive(&mut self) -> io::Result<ServerMessage> {
         loop {
-            let said =
+            let parsed =
                 next(&mut self.received).map_err(|it| io::Error::new(io::ErrorKind::InvalidData, it))?;
-            if let Some(Said::Message {
+            if let Some(ServerMessage::Message {
                 subject,
-                is_unserved,
+                has_no_responders,
                 payload,
-            }) = &said
+            }) = &parsed
                 && let Some(number) = request_number(subject)
             {
                 self.late
-                    .deliver(number, |()| late_response(*is_unserved, payload));
+                    .deliver(number, |()| late_response(*has_no_responders, payload));
             }
-            match said {
-                Some(Said::Ping) => self.say(b"PONG\r\n").await?,
-                Some(said) => return Ok(said),
+            match parsed {
+                Some(ServerMessage::Ping) => self.send_bytes(b"PONG\r\n").await?,
+                Some(parsed) => return Ok(parsed),
                 None => {
                     if self.stream.read_buf(&mut self.received).await? == 0 {
                         return Err(io::ErrorKind::UnexpectedEof.into());
@@ -260,14 +264,14 @@ impl Connection for NatsConn {
     async fn call(&mut self, call: &Call<'_>) -> Completion {
         self.deadline = Instant::now() + call.timeout;
         let is_read = call.body.is_read();
-        let answered = match &call.body {
+        let result = match &call.body {
             RequestBody::Other { body, .. } => self.serve(body).await,
             _ => {
                 let text = "NATS has no registers; choose the workload log".to_owned();
                 Err((ErrorCode::NOT_SUPPORTED, text))
             }
         };
-        match answered {
+        match result {
             Ok(body) => {
                 let served = Served {
                     node: Some(self.dest),
@@ -296,7 +300,7 @@ impl Connection for NatsConn {
         if self.late.oldest().is_some() {
             linger(async move {
                 while let Some(oldest) = self.late.oldest() {
-                    match self.hear().await {
+                    match self.receive().await {
                         Err(error) if is_malformed(&error) => {
                             let (code, text) = malformed(error.to_string());
                             self.late

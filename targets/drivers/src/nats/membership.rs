@@ -12,7 +12,7 @@ use crate::membership::{Member, Membership};
 use crate::status::StatusError;
 
 async fn request(conn: &mut NatsConn, subject: &str, body: Value) -> Result<Value, StatusError> {
-    let response = conn.ask(subject, body.to_string().as_bytes()).await;
+    let response = conn.request(subject, body.to_string().as_bytes()).await;
     let response = response.map_err(|(_, text)| StatusError::NoAnswer(text))?;
     let response: Value = serde_json::from_slice(&response).map_err(std::io::Error::from)?;
     match response["error"]["description"].as_str() {

@@ -199,7 +199,7 @@ async fn without_group(driver: &Nats, of: Endpoint, is_no_member: bool) -> Resul
         return Err(no_replica());
     }
     conn.deadline = Instant::now() + of.timeout;
-    let found = conn.look().await;
+    let found = conn.stream_info().await;
     let (placement, last) = found.map_err(|(_, text)| StatusError::NoAnswer(text))?;
     if lacks_replica {
         // A server that needs no replica never lags.

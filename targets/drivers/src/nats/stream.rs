@@ -16,7 +16,7 @@ use super::client::NatsConn;
 use crate::call::Completion;
 use crate::client::malformed;
 use crate::driver::Endpoint;
-use crate::optimistic::{Lost, without_effect};
+use crate::optimistic::{RequestError, without_effect};
 use crate::padding::Padding;
 use crate::status::StatusError;
 
@@ -32,7 +32,7 @@ const NO_MESSAGE: u32 = 10_037;
 /// An answer of JetStream's own.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Answer {
+struct ApiResponse {
     error: Option<Problem>,
     /// Where a message was put that was sent.
     seq: u64,
@@ -88,7 +88,7 @@ struct State {
 
 impl NatsConn {
     /// Answers a request of these fields.
-    pub(super) async fn serve(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
+    pub(super) async fn serve(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         let asked = match forms::asked(body) {
             Ok(asked) => asked,
             Err((code, text)) => return Ok(ReplyBody::error(code, text)),
@@ -114,17 +114,17 @@ impl NatsConn {
         format!("{}{SUBJECT}.{log}", self.key_prefix)
     }
 
-    async fn api<T: DeserializeOwned>(&mut self, subject: &str, request: &Value) -> Result<T, Lost> {
-        let answer = self.ask(subject, request.to_string().as_bytes()).await?;
-        read(&answer)
+    async fn api<T: DeserializeOwned>(&mut self, subject: &str, request: &Value) -> Result<T, RequestError> {
+        let response = self.request(subject, request.to_string().as_bytes()).await?;
+        read(&response)
     }
 
-    async fn send(&mut self, log: &str, message: i64) -> Result<Content, Lost> {
+    async fn send(&mut self, log: &str, message: i64) -> Result<Content, RequestError> {
         let subject = self.subject(log);
         let payload = self.padding.encode(message);
-        let answer: Answer = read(&self.ask(&subject, payload.as_bytes()).await?)?;
-        match answer.error {
-            None => Ok(Content::Number(answer.seq.cast_signed())),
+        let response: ApiResponse = read(&self.request(&subject, payload.as_bytes()).await?)?;
+        match response.error {
+            None => Ok(Content::Number(response.seq.cast_signed())),
             // It may have been proposed before something went wrong.
             Some(problem) => Err((ErrorCode::CRASH, problem.description)),
         }
@@ -132,7 +132,7 @@ impl NatsConn {
 
     /// What these logs hold from these offsets on. Each round brings the next message of every log that has one, and a poll that has
     /// brought something ends before it could be too late.
-    async fn poll(&mut self, logs: &[(String, u64)]) -> Result<ReplyBody, Lost> {
+    async fn poll(&mut self, logs: &[(String, u64)]) -> Result<ReplyBody, RequestError> {
         let half = Instant::now() + self.deadline.saturating_duration_since(Instant::now()) / 2;
         let mut polled: Vec<Vec<Value>> = vec![Vec::new(); logs.len()];
         let mut places: Vec<(usize, u64)> = logs.iter().map(|(_, from)| *from).enumerate().collect();
@@ -141,7 +141,7 @@ impl NatsConn {
             let mut next = Vec::new();
             for ((log, _), message) in places.iter().zip(found) {
                 if let Some(message) = message {
-                    polled[*log].push(json!([message.seq, told(&message.data, self.padding)]));
+                    polled[*log].push(json!([message.seq, decode_payload(&message.data, self.padding)]));
                     next.push((*log, message.seq + 1));
                 }
             }
@@ -152,11 +152,11 @@ impl NatsConn {
         }
         let names = logs.iter().map(|(log, _)| log.clone());
         let polled: Map<String, Value> = names.zip(polled.into_iter().map(Value::from)).collect();
-        let answer = [
+        let response = [
             ("type".to_owned(), "poll_ok".into()),
             ("msgs".to_owned(), polled.into()),
         ];
-        Ok(ReplyBody::Other(answer.into_iter().collect()))
+        Ok(ReplyBody::Other(response.into_iter().collect()))
     }
 
     /// The first message of each of these logs, which are told by their place in `logs`, at an offset or behind it.
@@ -164,7 +164,7 @@ impl NatsConn {
         &mut self,
         logs: &[(String, u64)],
         places: &[(usize, u64)],
-    ) -> Result<Vec<Option<Message>>, Lost> {
+    ) -> Result<Vec<Option<Message>>, RequestError> {
         let request = |(log, from): &(usize, u64)| {
             let subject = self.subject(&logs[*log].0);
             json!({ "seq": (*from).max(1), "next_by_subj": subject }).to_string()
@@ -172,23 +172,23 @@ impl NatsConn {
         let requests: Vec<String> = places.iter().map(request).collect();
         let requests: Vec<&[u8]> = requests.iter().map(String::as_bytes).collect();
         let subject = format!("$JS.API.STREAM.MSG.GET.{}", self.stream());
-        let answers = self.ask_all(&subject, &requests).await?;
-        let message = |answer: &Vec<u8>| {
-            let answer: Answer = read(answer)?;
-            match (answer.message, answer.error) {
+        let responses = self.request_all(&subject, &requests).await?;
+        let message = |response: &Vec<u8>| {
+            let response: ApiResponse = read(response)?;
+            match (response.message, response.error) {
                 (Some(message), _) => Ok(Some(message)),
                 // A stream that is gone is no empty log: nobody can say what that holds.
                 (None, Some(problem)) if problem.err_code == NO_MESSAGE => Ok(None),
                 (None, problem) => Err((ErrorCode::CRASH, problem.unwrap_or_default().description)),
             }
         };
-        answers.iter().map(message).collect()
+        responses.iter().map(message).collect()
     }
 
     /// The servers of the stream, and its last offset.
-    pub(super) async fn look(&mut self) -> Result<(Placement, u64), Lost> {
+    pub(super) async fn stream_info(&mut self) -> Result<(Placement, u64), RequestError> {
         let info = format!("$JS.API.STREAM.INFO.{}", self.stream());
-        let found: Answer = self.api(&info, &json!({})).await?;
+        let found: ApiResponse = self.api(&info, &json!({})).await?;
         match found.error {
             Some(problem) => Err((ErrorCode::CRASH, problem.description)),
             None => Ok((found.cluster.unwrap_or_default(), found.state.last_seq)),
@@ -196,7 +196,7 @@ impl NatsConn {
     }
 
     /// Makes the stream. Asked again for the same, a server says that it is there.
-    async fn make(&mut self) -> Result<(), Lost> {
+    async fn create_stream(&mut self) -> Result<(), RequestError> {
         let stream = json!({
             "name": self.stream(),
             "subjects": [self.subject("*")],
@@ -205,8 +205,8 @@ impl NatsConn {
             "num_replicas": self.replicas,
         });
         let subject = format!("$JS.API.STREAM.CREATE.{}", self.stream());
-        let made: Answer = self.api(&subject, &stream).await?;
-        match made.error {
+        let created: ApiResponse = self.api(&subject, &stream).await?;
+        match created.error {
             Some(problem) => Err((ErrorCode::CRASH, problem.description)),
             None => Ok(()),
         }
@@ -217,15 +217,15 @@ impl NatsConn {
 pub(crate) async fn prepare(driver: &Nats, at: Endpoint) -> Result<(), StatusError> {
     let mut conn = NatsConn::connect(driver, at).await?;
     conn.deadline = Instant::now() + at.timeout;
-    let made = conn.make().await;
-    made.map_err(|(_, text)| StatusError::NoAnswer(text))
+    let created = conn.create_stream().await;
+    created.map_err(|(_, text)| StatusError::NoAnswer(text))
 }
 
 /// Decodes the response to a request that has timed out. Only its error is of interest.
-pub(super) fn late_response(is_unserved: bool, payload: &[u8]) -> Completion {
-    let problem = match is_unserved {
+pub(super) fn late_response(has_no_responders: bool, payload: &[u8]) -> Completion {
+    let problem = match has_no_responders {
         true => Err((ErrorCode::TEMPORARILY_UNAVAILABLE, "no responders".to_owned())),
-        false => read::<Answer>(payload).map(|it| it.error.filter(|it| it.err_code != NO_MESSAGE)),
+        false => read::<ApiResponse>(payload).map(|it| it.error.filter(|it| it.err_code != NO_MESSAGE)),
     };
     let body = match problem {
         Ok(None) => ReplyBody::Other(Map::new()),
@@ -240,15 +240,15 @@ pub(super) fn late_response(is_unserved: bool, payload: &[u8]) -> Completion {
     Completion::of(reply, false)
 }
 
-fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Lost> {
-    serde_json::from_slice(answer).map_err(|error| {
-        let text = String::from_utf8_lossy(answer);
+fn read<T: DeserializeOwned>(response: &[u8]) -> Result<T, RequestError> {
+    serde_json::from_slice(response).map_err(|error| {
+        let text = String::from_utf8_lossy(response);
         malformed(format!("{error} in {text:?}"))
     })
 }
 
 /// What a message says, which comes in base64. What is no number is told as it is: nobody sent it, and that is for the checker to say.
-fn told(data: &str, padding: Padding) -> Value {
+fn decode_payload(data: &str, padding: Padding) -> Value {
     let text = STANDARD.decode(data).map_or_else(
         |_| data.to_owned(),
         |bytes| String::from_utf8_lossy(padding.strip(&bytes)).into_owned(),
@@ -261,15 +261,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_is_told_as_it_is_kept() {
-        assert_eq!(told("LTEy", Padding::NONE), json!(-12));
-        assert_eq!(told("MTJQVUI=", Padding::NONE), json!("12PUB"));
-        assert_eq!(told("", Padding::NONE), json!(""));
+    fn a_payload_is_reported_as_it_is_stored() {
+        assert_eq!(decode_payload("LTEy", Padding::NONE), json!(-12));
+        assert_eq!(decode_payload("MTJQVUI=", Padding::NONE), json!("12PUB"));
+        assert_eq!(decode_payload("", Padding::NONE), json!(""));
     }
 
     #[test]
     fn a_stream_without_the_message_differs_from_no_stream() {
-        let problem = |answer: &str| read::<Answer>(answer.as_bytes()).unwrap().error.unwrap().err_code;
+        let problem = |response: &str| {
+            read::<ApiResponse>(response.as_bytes())
+                .unwrap()
+                .error
+                .unwrap()
+                .err_code
+        };
         let of =
             |code, text| json!({"error": {"code": 404, "err_code": code, "description": text}}).to_string();
         assert_eq!(problem(&of(10_037, "no message found")), NO_MESSAGE);

@@ -3,7 +3,7 @@
 
 /// What a server says.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Said {
+pub(super) enum ServerMessage {
     /// Who it is, in JSON.
     Info(String),
     /// Whether the client is there.
@@ -11,13 +11,13 @@ pub(super) enum Said {
     /// That it is there itself.
     Pong,
     /// That it does not like something.
-    Trouble(String),
+    Error(String),
     /// A message.
     Message {
         /// To whom.
         subject: String,
         /// That nobody is there who serves what was asked for.
-        is_unserved: bool,
+        has_no_responders: bool,
         payload: Vec<u8>,
     },
 }
@@ -29,7 +29,7 @@ const LINE_MAX: usize = 64 << 10;
 ///
 /// # Errors
 /// If it is none of NATS's protocol.
-pub(super) fn next(received: &mut Vec<u8>) -> Result<Option<Said>, String> {
+pub(super) fn next(received: &mut Vec<u8>) -> Result<Option<ServerMessage>, String> {
     let Some(end) = received.windows(2).position(|pair| pair == b"\r\n") else {
         return match received.len() > LINE_MAX {
             true => Err("unterminated protocol line".to_owned()),
@@ -44,11 +44,11 @@ pub(super) fn next(received: &mut Vec<u8>) -> Result<Option<Said>, String> {
             .ok_or_else(unreadable)
     };
     let mut used = end + 2;
-    let said = match kind {
-        "INFO" => Said::Info(rest.to_owned()),
-        "PING" => Said::Ping,
-        "PONG" => Said::Pong,
-        "-ERR" => Said::Trouble(rest.trim_matches('\'').to_owned()),
+    let parsed = match kind {
+        "INFO" => ServerMessage::Info(rest.to_owned()),
+        "PING" => ServerMessage::Ping,
+        "PONG" => ServerMessage::Pong,
+        "-ERR" => ServerMessage::Error(rest.trim_matches('\'').to_owned()),
         "MSG" | "HMSG" => {
             let fields: Vec<&str> = rest.split(' ').collect();
             let total = length(fields.last().copied())?;
@@ -60,18 +60,18 @@ pub(super) fn next(received: &mut Vec<u8>) -> Result<Option<Said>, String> {
                 return Ok(None);
             };
             let (headers, payload) = all[..total].split_at_checked(headers).ok_or_else(unreadable)?;
-            let said = Said::Message {
+            let parsed = ServerMessage::Message {
                 subject: fields[0].to_owned(),
-                is_unserved: headers.starts_with(b"NATS/1.0 503"),
+                has_no_responders: headers.starts_with(b"NATS/1.0 503"),
                 payload: payload.to_vec(),
             };
             used += total + 2;
-            said
+            parsed
         }
         _ => return Err(unreadable()),
     };
     received.drain(..used);
-    Ok(Some(said))
+    Ok(Some(parsed))
 }
 
 #[cfg(test)]
@@ -79,31 +79,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_server_says_is_read_when_it_is_whole() {
-        let whole =
+    fn a_server_message_is_parsed_once_it_is_complete() {
+        let complete =
             b"PING\r\nMSG a.1 1 5\r\nhe\r\n!\r\nHMSG a.2 1 16 16\r\nNATS/1.0 503\r\n\r\n\r\n-ERR 'No'\r\n";
-        let (mut received, mut said) = (Vec::new(), Vec::new());
-        for byte in whole {
+        let (mut received, mut parsed) = (Vec::new(), Vec::new());
+        for byte in complete {
             received.push(*byte);
-            said.extend(next(&mut received).unwrap());
+            parsed.extend(next(&mut received).unwrap());
         }
-        let message = |subject: &str, is_unserved, payload: &[u8]| Said::Message {
+        let message = |subject: &str, has_no_responders, payload: &[u8]| ServerMessage::Message {
             subject: subject.to_owned(),
-            is_unserved,
+            has_no_responders,
             payload: payload.to_vec(),
         };
         let expected = [
-            Said::Ping,
+            ServerMessage::Ping,
             message("a.1", false, b"he\r\n!"),
             message("a.2", true, b""),
-            Said::Trouble("No".to_owned()),
+            ServerMessage::Error("No".to_owned()),
         ];
-        assert_eq!(said, expected);
+        assert_eq!(parsed, expected);
         assert!(received.is_empty());
     }
 
     #[test]
-    fn what_is_none_of_it_is_an_error() {
+    fn an_invalid_server_message_is_an_error() {
         for line in ["HTTP/1.1 200 OK\r\n", "MSG a 1 x\r\n", "HMSG a 1 9 3\r\nabc\r\n"] {
             assert!(next(&mut line.as_bytes().to_vec()).is_err(), "{line}");
         }

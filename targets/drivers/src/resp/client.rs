@@ -17,7 +17,7 @@ use crate::client::{
     unsupported,
 };
 use crate::driver::Endpoint;
-use crate::optimistic::{Lost, decode, name};
+use crate::optimistic::{RequestError, decode, name};
 use crate::padding::Padding;
 use crate::transcript;
 
@@ -47,14 +47,14 @@ impl RespClient {
     }
 
     /// The connection for an operation.
-    async fn link(&mut self, context: Context<'_>) -> Result<&mut Link, Lost> {
+    async fn link(&mut self, context: Context<'_>) -> Result<&mut Link, RequestError> {
         if context.read_mode == LOCAL {
             let link = match self.local.take() {
                 Some(link) => link,
                 None => {
                     let mut link = self.config.open(self.at.addr).await?;
                     // A replica in a Cluster redirects reads without this. Other servers reject it.
-                    link.ask(command(&[&"READONLY"])).await?;
+                    link.request(command(&[&"READONLY"])).await?;
                     link
                 }
             };
@@ -72,7 +72,7 @@ impl RespClient {
         Ok(&mut self.primary.insert(primary).1)
     }
 
-    async fn route(&mut self, known: Option<Link>) -> Result<(NodeId, Link, Instant), Lost> {
+    async fn route(&mut self, known: Option<Link>) -> Result<(NodeId, Link, Instant), RequestError> {
         let directory = match self.directory.take() {
             Some(link) => link,
             None => self.config.open_directory(self.at).await?,
@@ -93,7 +93,7 @@ impl RespClient {
     }
 
     /// Waits for replicas to acknowledge the last write, if the file requires that.
-    async fn replicate(&mut self, context: Context<'_>) -> Result<(), Lost> {
+    async fn replicate(&mut self, context: Context<'_>) -> Result<(), RequestError> {
         let (wait @ 1.., Some((_, link, _))) = (self.config.wait, &mut self.primary) else {
             return Ok(());
         };
@@ -102,7 +102,7 @@ impl RespClient {
             .saturating_duration_since(Instant::now())
             .as_millis()
             .max(1);
-        match link.ask(command(&[&"WAIT", &wait, &left_ms])).await? {
+        match link.request(command(&[&"WAIT", &wait, &left_ms])).await? {
             Frame::Integer(count) if count >= i64::from(wait) => Ok(()),
             other => Err((
                 ErrorCode::CRASH,
@@ -113,7 +113,7 @@ impl RespClient {
 }
 
 /// Executes commands atomically. Returns `None` if a watched key was modified.
-async fn transaction(link: &mut Link, commands: Vec<Command>) -> Result<Option<Vec<Frame>>, Lost> {
+async fn transaction(link: &mut Link, commands: Vec<Command>) -> Result<Option<Vec<Frame>>, RequestError> {
     let commands = [vec![command(&[&"MULTI"])], commands, vec![command(&[&"EXEC"])]].concat();
     let mut frames = link.exchange(&commands).await?;
     let is_error = |frame: &&Frame| matches!(frame, Frame::Error(_));
@@ -141,7 +141,7 @@ async fn transaction(link: &mut Link, commands: Vec<Command>) -> Result<Option<V
 /// Watches `key` and then modifies it, so that the server must abort the next transaction. Returns whether it did both.
 ///
 /// RESP has no [versions](crate::versions), and this is its equivalent of an outdated one.
-async fn invalidate_watch(link: &mut Link, key: &str) -> Result<bool, Lost> {
+async fn invalidate_watch(link: &mut Link, key: &str) -> Result<bool, RequestError> {
     // A server may detect a modification by comparing values.
     static MODIFICATIONS: AtomicU64 = AtomicU64::new(0);
     let unique = MODIFICATIONS.fetch_add(1, Ordering::Relaxed);
@@ -152,7 +152,7 @@ async fn invalidate_watch(link: &mut Link, key: &str) -> Result<bool, Lost> {
         .all(|frame| matches!(frame, Frame::Text(text) if text == "OK")))
 }
 
-fn unexpected(frame: &Frame) -> Lost {
+fn unexpected(frame: &Frame) -> RequestError {
     malformed(format!("the response {frame} does not match the command"))
 }
 
@@ -160,7 +160,7 @@ fn register(tag: &str, key: u64) -> String {
     format!("{tag}{}", register_name(key))
 }
 
-fn value(frame: Frame, padding: Padding) -> Result<Option<i64>, Lost> {
+fn value(frame: Frame, padding: Padding) -> Result<Option<i64>, RequestError> {
     match accepted(frame)? {
         Frame::Nil => Ok(None),
         Frame::Text(text) => integer(padding.strip_text(&text)).map(Some),
@@ -169,7 +169,7 @@ fn value(frame: Frame, padding: Padding) -> Result<Option<i64>, Lost> {
 }
 
 /// The command for a step. The lists of transactions are strings, because a read does not say which type it expects.
-fn command_of(tag: &str, step: &Step) -> Result<Command, Lost> {
+fn command_of(tag: &str, step: &Step) -> Result<Command, RequestError> {
     let key = format!("{tag}{}", name(step.object()));
     Ok(match (step, step.object().kind) {
         (Step::Read(_), Kind::Set) => command(&[&"SMEMBERS", &key]),
@@ -185,7 +185,7 @@ fn command_of(tag: &str, step: &Step) -> Result<Command, Lost> {
     })
 }
 
-fn content_of(step: &Step, frame: Frame) -> Result<Content, Lost> {
+fn content_of(step: &Step, frame: Frame) -> Result<Content, RequestError> {
     Ok(match (step, accepted(frame)?) {
         (Step::Write(..), Frame::Text(_)) | (Step::Read(_) | Step::Take(_), Frame::Nil) => Content::Nothing,
         (Step::Read(_) | Step::Take(_), Frame::Text(text)) => decode(text.as_bytes())?,
@@ -201,33 +201,39 @@ fn content_of(step: &Step, frame: Frame) -> Result<Content, Lost> {
 
 #[async_trait]
 impl Client for RespClient {
-    async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, Lost> {
+    async fn read(&mut self, key: u64, context: Context<'_>) -> Result<Option<i64>, RequestError> {
         let request = command(&[&"GET", &register(&self.config.tag, key)]);
-        let frame = self.link(context).await?.ask(request).await?;
+        let frame = self.link(context).await?.request(request).await?;
         value(frame, self.config.padding)
     }
 
-    async fn write(&mut self, key: u64, value: i64, context: Context<'_>) -> Result<(), Lost> {
+    async fn write(&mut self, key: u64, value: i64, context: Context<'_>) -> Result<(), RequestError> {
         let request = command(&[
             &"SET",
             &register(&self.config.tag, key),
             &self.config.padding.encode(value),
         ]);
-        match accepted(self.link(context).await?.ask(request).await?)? {
+        match accepted(self.link(context).await?.request(request).await?)? {
             Frame::Text(text) if text == "OK" => self.replicate(context).await,
             other => Err(unexpected(&other)),
         }
     }
 
-    async fn delete(&mut self, key: u64, context: Context<'_>) -> Result<(), Lost> {
+    async fn delete(&mut self, key: u64, context: Context<'_>) -> Result<(), RequestError> {
         let request = command(&[&"DEL", &register(&self.config.tag, key)]);
-        match accepted(self.link(context).await?.ask(request).await?)? {
+        match accepted(self.link(context).await?.request(request).await?)? {
             Frame::Integer(_) => self.replicate(context).await,
             other => Err(unexpected(&other)),
         }
     }
 
-    async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
+    async fn cas(
+        &mut self,
+        key: u64,
+        from: i64,
+        to: i64,
+        context: Context<'_>,
+    ) -> Result<bool, RequestError> {
         let (padding, conflict) = (self.config.padding, format!("{}Conflict", self.config.tag));
         let (key, link) = (register(&self.config.tag, key), self.link(context).await?);
         let compare = async {
@@ -252,7 +258,7 @@ impl Client for RespClient {
         }
     }
 
-    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, RequestError> {
         let commands = steps
             .iter()
             .map(|step| command_of(&self.config.tag, step))

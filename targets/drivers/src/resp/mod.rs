@@ -17,7 +17,7 @@ use crate::client::{Calls, UNAUTHORIZED, unavailable, within};
 use crate::connector::Connector;
 use crate::driver::{Connection, Driver, Endpoint, ReadMode};
 use crate::key_access::REGISTER_DELETE;
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{Hosts, SettingError, Settings, Table};
 use crate::status::{NodeStatus, StatusError};
@@ -199,7 +199,7 @@ impl Driver for Resp {
 }
 
 /// The response, unless it is an error.
-fn accepted(frame: Frame) -> Result<Frame, Lost> {
+fn accepted(frame: Frame) -> Result<Frame, RequestError> {
     let Frame::Error(text) = frame else {
         return Ok(frame);
     };

@@ -9,7 +9,7 @@ use super::wire::{Frame, Link, command};
 use super::{Account, Config, accepted};
 use crate::client::{UNAUTHORIZED, malformed, unavailable};
 use crate::driver::Endpoint;
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 use crate::status::NodeStatus;
 
 /// What a server reports about its place in the cluster.
@@ -21,7 +21,7 @@ pub(super) struct Report {
 }
 
 impl Report {
-    pub(super) async fn of(link: &mut Link, config: &Config) -> Result<Self, Lost> {
+    pub(super) async fn of(link: &mut Link, config: &Config) -> Result<Self, RequestError> {
         let commands = [
             command(&[&"INFO", &"replication"]),
             command(&[&"INFO", &"cluster"]),
@@ -62,7 +62,7 @@ impl Report {
     }
 
     /// The address of the primary, unless it is this server.
-    fn primary(&self) -> Result<Option<String>, Lost> {
+    fn primary(&self) -> Result<Option<String>, RequestError> {
         match (&self.slot, self.field("master_host"), self.field("master_port")) {
             (Some(Frame::Error(text)), ..) if text.starts_with("MOVED") => {
                 Ok(text.rsplit(' ').next().map(str::to_owned))
@@ -88,18 +88,18 @@ impl Report {
 
 impl Config {
     /// Connects to a server and authenticates.
-    pub(super) async fn open(&self, addr: SocketAddr) -> Result<Link, Lost> {
+    pub(super) async fn open(&self, addr: SocketAddr) -> Result<Link, RequestError> {
         self.log_in(&self.account, addr).await
     }
 
-    async fn log_in(&self, account: &Account, addr: SocketAddr) -> Result<Link, Lost> {
+    async fn log_in(&self, account: &Account, addr: SocketAddr) -> Result<Link, RequestError> {
         let mut link = Link::open(&self.connector, addr).await?;
         let auth = match (&account.user, &account.password) {
             (Some(user), Some(password)) => command(&[&"AUTH", user, password]),
             (None, Some(password)) => command(&[&"AUTH", password]),
             (_, None) => return Ok(link),
         };
-        match link.ask(auth).await? {
+        match link.request(auth).await? {
             Frame::Error(text) => Err((
                 UNAUTHORIZED,
                 format!(
@@ -112,7 +112,7 @@ impl Config {
     }
 
     /// Connects to the server that the clients of a node ask for the primary: its Sentinel, or else the node itself.
-    pub(super) async fn open_directory(&self, at: Endpoint) -> Result<Link, Lost> {
+    pub(super) async fn open_directory(&self, at: Endpoint) -> Result<Link, RequestError> {
         match &self.sentinel {
             Some(sentinel) => self.log_in(&sentinel.account, sentinel.addrs[&at.node]).await,
             None => self.open(at.addr).await,
@@ -124,12 +124,12 @@ impl Config {
         &self,
         directory: &mut Link,
         at: Endpoint,
-    ) -> Result<(NodeId, SocketAddr), Lost> {
+    ) -> Result<(NodeId, SocketAddr), RequestError> {
         let address = match &self.sentinel {
             None => Report::of(directory, self).await?.primary()?,
             Some(sentinel) => {
                 let request = command(&[&"SENTINEL", &"get-master-addr-by-name", &sentinel.master]);
-                match accepted(directory.ask(request).await?)? {
+                match accepted(directory.request(request).await?)? {
                     Frame::Array(address) if address.len() == 2 => {
                         Some(format!("{}:{}", address[0].text(), address[1].text()))
                     }
@@ -144,7 +144,7 @@ impl Config {
     }
 
     /// Succeeds once a failover is possible: all replicas are in sync, and each Sentinel knows them and the other Sentinels.
-    pub(super) async fn check_formed(&self, at: Endpoint) -> Result<(), Lost> {
+    pub(super) async fn check_formed(&self, at: Endpoint) -> Result<(), RequestError> {
         let mut replicas = 0;
         for host in self.hosts.with_clients() {
             let report = Report::of(&mut self.open(host.addr(at.addr.port())).await?, self).await?;
@@ -159,7 +159,11 @@ impl Config {
         let addrs: BTreeSet<SocketAddr> = sentinel.addrs.values().copied().collect();
         for addr in &addrs {
             let request = command(&[&"SENTINEL", &"master", &sentinel.master]);
-            let response = self.log_in(&sentinel.account, *addr).await?.ask(request).await?;
+            let response = self
+                .log_in(&sentinel.account, *addr)
+                .await?
+                .request(request)
+                .await?;
             if matches!(&response, Frame::Error(text) if text.starts_with("NOAUTH")) {
                 let text = format!(
                     "the Sentinel at {addr} requires a login; set `password` of `sentinel` in [client]"
@@ -184,7 +188,7 @@ impl Config {
     }
 }
 
-fn unknown_master(name: &str) -> Lost {
+fn unknown_master(name: &str) -> RequestError {
     malformed(format!(
         "no Sentinel monitors a master named `{name}`; correct `sentinel` in [client]"
     ))

@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 
 use tokio::io::AsyncReadExt as _;
 
-use crate::client::{RESPONSE_BYTES_MAX, broken, dial, malformed};
+use crate::client::{RESPONSE_BYTES_MAX, connection_failed, dial, malformed};
 use crate::connector::Connector;
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 use crate::stream::Stream;
 use crate::transcript;
 
@@ -107,7 +107,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) async fn open(connector: &Connector, addr: SocketAddr) -> Result<Self, Lost> {
+    pub(super) async fn open(connector: &Connector, addr: SocketAddr) -> Result<Self, RequestError> {
         Ok(Self {
             addr,
             stream: dial(connector, addr).await?,
@@ -117,7 +117,7 @@ impl Link {
     }
 
     /// Sends the commands together, and returns a response for each.
-    pub(super) async fn exchange(&mut self, commands: &[Command]) -> Result<Vec<Frame>, Lost> {
+    pub(super) async fn exchange(&mut self, commands: &[Command]) -> Result<Vec<Frame>, RequestError> {
         let mut request = Vec::with_capacity(128);
         for command in commands {
             transcript::sent(|| match command[0].as_str() {
@@ -129,7 +129,7 @@ impl Link {
                 let _ = write!(request, "${}\r\n{word}\r\n", word.len());
             }
         }
-        self.stream.send(&request).await.map_err(broken)?;
+        self.stream.send(&request).await.map_err(connection_failed)?;
         let mut frames = Vec::with_capacity(commands.len());
         while frames.len() < commands.len() {
             let frame = self.receive().await?;
@@ -145,11 +145,11 @@ impl Link {
     }
 
     /// Sends one command.
-    pub(super) async fn ask(&mut self, command: Command) -> Result<Frame, Lost> {
+    pub(super) async fn request(&mut self, command: Command) -> Result<Frame, RequestError> {
         Ok(self.exchange(&[command]).await?.swap_remove(0))
     }
 
-    async fn receive(&mut self) -> Result<Frame, Lost> {
+    async fn receive(&mut self) -> Result<Frame, RequestError> {
         loop {
             let mut rest = self.received.as_slice();
             match parse(&mut rest, 0) {
@@ -168,8 +168,14 @@ impl Link {
             }
             // A long response is parsed again after each read, so the reads must grow with it.
             self.received.reserve(self.received.len().max(4096));
-            if self.stream.read_buf(&mut self.received).await.map_err(broken)? == 0 {
-                return Err(broken(std::io::ErrorKind::UnexpectedEof.into()));
+            if self
+                .stream
+                .read_buf(&mut self.received)
+                .await
+                .map_err(connection_failed)?
+                == 0
+            {
+                return Err(connection_failed(std::io::ErrorKind::UnexpectedEof.into()));
             }
         }
     }

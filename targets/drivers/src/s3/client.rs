@@ -18,7 +18,7 @@ use crate::client::{
     Client, Context, MALFORMED, UNAUTHORIZED, before_write, integer, malformed, register_name, unsupported,
 };
 use crate::http_client::{HttpClient, Request, Response};
-use crate::optimistic::{Lost, decode, encode, name};
+use crate::optimistic::{RequestError, decode, encode, name};
 
 /// The prefix of the objects that are the elements of the set.
 const ELEMENT: &str = "Set-";
@@ -69,7 +69,7 @@ fn has_code(response: &Response, code: &str) -> bool {
 }
 
 /// The response, unless it is an error.
-fn accepted(response: Response) -> Result<Response, Lost> {
+fn accepted(response: Response) -> Result<Response, RequestError> {
     if response.is_success() {
         return Ok(response);
     }
@@ -104,7 +104,7 @@ impl S3Client {
         target: &str,
         header: Option<(&str, &str)>,
         body: String,
-    ) -> Result<Response, Lost> {
+    ) -> Result<Response, RequestError> {
         let mut request = Request {
             method,
             target: format!("/{}{target}", self.config.bucket),
@@ -121,11 +121,11 @@ impl S3Client {
         format!("/{}{key}", self.config.key_prefix)
     }
 
-    pub(super) async fn check_bucket(&mut self) -> Result<(), Lost> {
+    pub(super) async fn check_bucket(&mut self) -> Result<(), RequestError> {
         accepted(self.send(Method::HEAD, "", None, String::new()).await?).map(drop)
     }
 
-    pub(super) async fn create_bucket(&mut self) -> Result<(), Lost> {
+    pub(super) async fn create_bucket(&mut self) -> Result<(), RequestError> {
         // On an existing service, the run creates only what has its prefix.
         if !self.config.is_external && self.check_bucket().await.is_err() {
             accepted(self.send(Method::PUT, "", None, String::new()).await?)?;
@@ -139,7 +139,7 @@ impl S3Client {
     }
 
     /// Whether the store rejects a PUT whose condition is false. Many ignore the headers, and some report that they lack the feature.
-    async fn probe_conditions(&mut self) -> Result<bool, Lost> {
+    async fn probe_conditions(&mut self) -> Result<bool, RequestError> {
         const WRONG_ETAG: &str = "\"00000000000000000000000000000000\"";
         self.put("Probe", None, "1".to_owned()).await?;
         for condition in [("if-match", WRONG_ETAG), ("if-none-match", "*")] {
@@ -160,7 +160,7 @@ impl S3Client {
         Ok(true)
     }
 
-    fn require_conditions(&self, code: ErrorCode) -> Result<(), Lost> {
+    fn require_conditions(&self, code: ErrorCode) -> Result<(), RequestError> {
         let text = "the store does not implement conditional PUT; use the workloads register and set, and list \
                     only these in `workloads`";
         self.config
@@ -171,7 +171,7 @@ impl S3Client {
     }
 
     /// The content and the ETag of an object.
-    async fn get(&mut self, key: &str) -> Result<Option<(String, String)>, Lost> {
+    async fn get(&mut self, key: &str) -> Result<Option<(String, String)>, RequestError> {
         let response = self
             .send(Method::GET, &self.target(key), None, String::new())
             .await?;
@@ -185,7 +185,7 @@ impl S3Client {
     }
 
     /// The value and the ETag of a register.
-    async fn get_register(&mut self, key: u64) -> Result<Option<(i64, String)>, Lost> {
+    async fn get_register(&mut self, key: u64) -> Result<Option<(i64, String)>, RequestError> {
         let Some((text, etag)) = self.get(&register_name(key)).await? else {
             return Ok(None);
         };
@@ -193,7 +193,12 @@ impl S3Client {
     }
 
     /// Writes an object, under a condition if there is one. Returns whether that held.
-    async fn put(&mut self, key: &str, condition: Option<(&str, &str)>, body: String) -> Result<bool, Lost> {
+    async fn put(
+        &mut self,
+        key: &str,
+        condition: Option<(&str, &str)>,
+        body: String,
+    ) -> Result<bool, RequestError> {
         let response = self.send(Method::PUT, &self.target(key), condition, body).await?;
         let is_rejected = response.status == 412
             || has_code(&response, "ConditionalRequestConflict")
@@ -204,7 +209,7 @@ impl S3Client {
         }
     }
 
-    async fn list(&mut self) -> Result<Vec<i64>, Lost> {
+    async fn list(&mut self) -> Result<Vec<i64>, RequestError> {
         let (mut all, mut token) = (Vec::new(), String::new());
         let prefix = format!("{}{ELEMENT}", self.config.key_prefix);
         loop {
@@ -231,7 +236,7 @@ impl S3Client {
     }
 
     /// Reads an object, applies a step, and writes the result if the object is unchanged.
-    async fn modify(&mut self, step: &Step, context: Context<'_>) -> Result<Content, Lost> {
+    async fn modify(&mut self, step: &Step, context: Context<'_>) -> Result<Content, RequestError> {
         self.require_conditions(MALFORMED)?;
         let (object, key) = (step.object(), name(step.object()));
         let found = before_write(context, self.get(&key)).await?;
@@ -257,7 +262,7 @@ impl S3Client {
 
 #[async_trait]
 impl Client for S3Client {
-    async fn read(&mut self, key: u64, _context: Context<'_>) -> Result<Option<i64>, Lost> {
+    async fn read(&mut self, key: u64, _context: Context<'_>) -> Result<Option<i64>, RequestError> {
         let Some((value, etag)) = self.get_register(key).await? else {
             return Ok(None);
         };
@@ -265,18 +270,24 @@ impl Client for S3Client {
         Ok(Some(value))
     }
 
-    async fn write(&mut self, key: u64, value: i64, _context: Context<'_>) -> Result<(), Lost> {
+    async fn write(&mut self, key: u64, value: i64, _context: Context<'_>) -> Result<(), RequestError> {
         self.put(&register_name(key), None, self.config.padding.encode(value))
             .await
             .map(drop)
     }
 
-    async fn delete(&mut self, key: u64, _context: Context<'_>) -> Result<(), Lost> {
+    async fn delete(&mut self, key: u64, _context: Context<'_>) -> Result<(), RequestError> {
         let target = self.target(&register_name(key));
         accepted(self.send(Method::DELETE, &target, None, String::new()).await?).map(drop)
     }
 
-    async fn cas(&mut self, key: u64, from: i64, to: i64, context: Context<'_>) -> Result<bool, Lost> {
+    async fn cas(
+        &mut self,
+        key: u64,
+        from: i64,
+        to: i64,
+        context: Context<'_>,
+    ) -> Result<bool, RequestError> {
         self.require_conditions(ErrorCode::NOT_SUPPORTED)?;
         let found = before_write(context, self.get_register(key)).await?;
         let Some(etag) = found.and_then(|found| self.config.etags.condition(key, from, found)) else {
@@ -287,7 +298,7 @@ impl Client for S3Client {
             .await
     }
 
-    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, Lost> {
+    async fn execute(&mut self, steps: &[Step], context: Context<'_>) -> Result<Vec<Content>, RequestError> {
         let [step] = steps else {
             return Err(unsupported());
         };

@@ -13,7 +13,7 @@ use splitbrain_consensus::{NodeId, Role};
 use tokio::time::timeout;
 
 use self::replication::{LOG_BIN, READ_ONLY, REPLICATION, Replication};
-use super::transaction::{Session, Trouble, complete};
+use super::transaction::{Session, StatementError, complete};
 use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, TABLE, in_table, isolation_level};
 use crate::call::{Call, Completion};
 use crate::client::RESPONSE_BYTES_MAX;
@@ -30,7 +30,7 @@ const WRITE: &str = "INSERT INTO objects VALUES (?, ?) ON DUPLICATE KEY UPDATE h
 const APPEND: &str =
     "INSERT INTO objects VALUES (?, ?) ON DUPLICATE KEY UPDATE held = CONCAT(held, VALUES(held))";
 /// Whoever answers it serves clients.
-const IS_THERE: &str = "SELECT COUNT(*) FROM objects WHERE name = ''";
+const EXISTS: &str = "SELECT COUNT(*) FROM objects WHERE name = ''";
 
 /// Before which statements a server of a cluster catches up: reads and the begin of a transaction, updates, and inserts.
 const EVERYTHING: u8 = 7;
@@ -126,7 +126,7 @@ impl Driver for MySql {
     }
 
     async fn status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
-        let rows = query(&self.account, true, of, &[IS_THERE, READ_ONLY, REPLICATION]).await?;
+        let rows = query(&self.account, true, of, &[EXISTS, READ_ONLY, REPLICATION]).await?;
         let is_leader = Replication::of(&rows).is_primary();
         Ok(NodeStatus {
             leader: is_leader.then_some(of.node),
@@ -137,10 +137,11 @@ impl Driver for MySql {
     async fn leaderless_status(&self, of: Endpoint) -> Result<NodeStatus, StatusError> {
         // The built-in systems have no replicas.
         let statements = match self.creates_schema {
-            true => &[IS_THERE, READ_ONLY, REPLICATION, LOG_BIN][..],
-            false => &[IS_THERE],
+            true => &[EXISTS, READ_ONLY, REPLICATION, LOG_BIN][..],
+            false => &[EXISTS],
         };
-        if Replication::of(&query(&self.account, true, of, statements).await?).keeps_writes_to_itself() {
+        if Replication::of(&query(&self.account, true, of, statements).await?).is_unlogged_writable_replica()
+        {
             return Err(StatusError::Rejected(
                 "it is a replica that accepts writes but cannot replicate them; remove `leader = false` from the system file".to_owned(),
             ));
@@ -248,16 +249,16 @@ async fn open(account: &Account, uses_database: bool, addr: SocketAddr) -> io::R
     })
 }
 
-fn trouble(error: &Error) -> Trouble {
+fn classify(error: &Error) -> StatementError {
     match error {
         Error::Server(mysql_async::ServerError { code, message, .. }) => {
             let text = format!("{message} ({code})");
             match code {
-                code if CONFLICTS.contains(code) => Trouble::Conflict(text),
-                _ => Trouble::Refused(text),
+                code if CONFLICTS.contains(code) => StatementError::Conflict(text),
+                _ => StatementError::Refused(text),
             }
         }
-        error => Trouble::Lost(format!("the connection failed: {error}")),
+        error => StatementError::NoResponse(format!("the connection failed: {error}")),
     }
 }
 
@@ -265,7 +266,7 @@ impl MariaDbConn {
     async fn connect(account: &Account, to: Endpoint) -> io::Result<Self> {
         Ok(Self {
             conn: timeout(to.timeout, open(account, true, to.addr)).await??,
-            statements: [READ, WRITE, APPEND, IS_THERE]
+            statements: [READ, WRITE, APPEND, EXISTS]
                 .map(|sql| (sql, in_table(&account.table, sql)))
                 .into(),
             level: None,
@@ -277,17 +278,17 @@ impl MariaDbConn {
         })
     }
 
-    async fn order(&mut self, statement: &str) -> Result<(), Trouble> {
+    async fn execute_statement(&mut self, statement: &str) -> Result<(), StatementError> {
         transcript::sent(|| statement.to_owned());
         let done = self.conn.query_drop(statement).await;
-        done.map_err(|error| trouble(&error))
+        done.map_err(|error| classify(&error))
     }
 
     /// Lets the server catch up with the others of its cluster before each statement, or not.
-    async fn sync(&mut self, is_synced: bool) -> Result<(), Trouble> {
+    async fn sync(&mut self, is_synced: bool) -> Result<(), StatementError> {
         if self.is_synced != is_synced {
             let before = if is_synced { EVERYTHING } else { 0 };
-            self.order(&format!("SET SESSION wsrep_sync_wait = {before}"))
+            self.execute_statement(&format!("SET SESSION wsrep_sync_wait = {before}"))
                 .await?;
             self.is_synced = is_synced;
         }
@@ -296,23 +297,27 @@ impl MariaDbConn {
 
     /// Whether the server has its cluster still: only one that has caught up knows.
     async fn has_cluster(&mut self) -> bool {
-        self.sync(true).await.is_ok() && self.order(&self.statements[IS_THERE].clone()).await.is_ok()
+        self.sync(true).await.is_ok()
+            && self
+                .execute_statement(&self.statements[EXISTS].clone())
+                .await
+                .is_ok()
     }
 
     /// Prepares what the connection has not prepared yet. Galera does not tell of a transaction that it undoes while a statement is being
     /// prepared, and then answers its `COMMIT` with success: so this comes before the transaction.
-    async fn prepare_all(&mut self) -> Result<(), Trouble> {
+    async fn prepare_all(&mut self) -> Result<(), StatementError> {
         for statement in [READ, WRITE, APPEND] {
             self.conn
                 .prep(self.statements[statement].as_str())
                 .await
-                .map_err(|error| trouble(&error))?;
+                .map_err(|error| classify(&error))?;
         }
         Ok(())
     }
 
     /// Executes a statement, and returns the first column of its first row. The library caches prepared statements.
-    async fn execute(&mut self, sql: &'static str, values: Params) -> Result<Option<String>, Trouble> {
+    async fn execute(&mut self, sql: &'static str, values: Params) -> Result<Option<String>, StatementError> {
         let sql = self.statements[sql].as_str();
         transcript::sent(|| format!("{sql} with {values:?}"));
         let done = async {
@@ -323,7 +328,7 @@ impl MariaDbConn {
             }
             Ok(row.and_then(|row| texts(&row).into_iter().next().flatten()))
         };
-        done.await.map_err(|error| trouble(&error))
+        done.await.map_err(|error| classify(&error))
     }
 }
 
@@ -347,10 +352,10 @@ impl Session for MariaDbConn {
         self.padding
     }
 
-    async fn begin(&mut self, read_mode: &str) -> Result<(), Trouble> {
+    async fn begin(&mut self, read_mode: &str) -> Result<(), StatementError> {
         let level = level(read_mode);
         if self.level != Some(level) {
-            self.order(&format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}"))
+            self.execute_statement(&format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}"))
                 .await?;
             self.level = Some(level);
         }
@@ -359,31 +364,33 @@ impl Session for MariaDbConn {
         if !self.prepares_each {
             self.prepare_all().await?;
         }
-        self.order("START TRANSACTION").await
+        self.execute_statement("START TRANSACTION").await
     }
 
-    async fn read(&mut self, name: &str) -> Result<Option<String>, Trouble> {
+    async fn read(&mut self, name: &str) -> Result<Option<String>, StatementError> {
         self.execute(READ, (name,).into()).await
     }
 
-    async fn write(&mut self, name: &str, text: &str) -> Result<(), Trouble> {
+    async fn write(&mut self, name: &str, text: &str) -> Result<(), StatementError> {
         self.execute(WRITE, (name, text).into()).await.map(drop)
     }
 
-    async fn append(&mut self, name: &str, text: &str) -> Result<(), Trouble> {
+    async fn append(&mut self, name: &str, text: &str) -> Result<(), StatementError> {
         self.execute(APPEND, (name, text).into()).await.map(drop)
     }
 
     /// A server that loses its cluster meanwhile may call that a conflict, though the others have committed.
-    async fn commit(&mut self) -> Result<(), Trouble> {
-        match self.order("COMMIT").await {
-            Err(Trouble::Conflict(text)) if !self.has_cluster().await => Err(Trouble::Lost(text)),
+    async fn commit(&mut self) -> Result<(), StatementError> {
+        match self.execute_statement("COMMIT").await {
+            Err(StatementError::Conflict(text)) if !self.has_cluster().await => {
+                Err(StatementError::NoResponse(text))
+            }
             done => done,
         }
     }
 
-    async fn roll_back(&mut self) -> Result<(), Trouble> {
-        self.order("ROLLBACK").await
+    async fn roll_back(&mut self) -> Result<(), StatementError> {
+        self.execute_statement("ROLLBACK").await
     }
 }
 
@@ -400,7 +407,7 @@ async fn query(
     let (mut client, mut rows) = (opened?, Vec::new());
     for sql in statements {
         let text = match *sql {
-            IS_THERE => in_table(&account.table, sql),
+            EXISTS => in_table(&account.table, sql),
             _ => (*sql).to_owned(),
         };
         let response = timeout(at.timeout, client.query::<Row, _>(text)).await;

@@ -16,7 +16,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{FromSql, Type};
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement};
 
-use super::transaction::{Session, Trouble, complete};
+use super::transaction::{Session, StatementError, complete};
 use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, in_table, isolation_level};
 use crate::call::{Call, Completion};
 use crate::connector::{rejected, rejection};
@@ -156,13 +156,14 @@ pub(super) struct PostgreSqlConn {
     dest: NodeId,
     usable: bool,
     /// What carries the bytes. It ends with the connection.
-    _carrier: JoinSet<()>,
+    _connection_task: JoinSet<()>,
 }
 
 impl fmt::Debug for PostgreSqlConn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut told = f.debug_struct("PostgreSqlConn");
-        told.field("dest", &self.dest)
+        let mut fields = f.debug_struct("PostgreSqlConn");
+        fields
+            .field("dest", &self.dest)
             .field("usable", &self.usable)
             .finish_non_exhaustive()
     }
@@ -196,37 +197,37 @@ async fn open(account: &Account, addr: SocketAddr) -> io::Result<(Client, JoinSe
     config.password(account.password.as_deref().unwrap_or_default());
     let connected = config.connect_raw(stream, NoTls).await;
     let (client, connection) = connected.map_err(|error| refused(&error))?;
-    let mut carrier = JoinSet::new();
-    carrier.spawn(async move {
+    let mut connection_task = JoinSet::new();
+    connection_task.spawn(async move {
         // What went wrong, whoever waits for an answer is told.
         let _ = connection.await;
     });
-    Ok((client, carrier))
+    Ok((client, connection_task))
 }
 
 fn refused(error: &Error) -> io::Error {
     // Class 28 is an invalid authorization, and 3D an unknown database.
     match error.code().and_then(|code| code.code().get(..2)) {
-        Some("28" | "3D") => rejected(format!("{}; {CHECK_ACCOUNT}", told(error))),
-        _ => rejection(error).map_or_else(|| io::Error::other(told(error)), rejected),
+        Some("28" | "3D") => rejected(format!("{}; {CHECK_ACCOUNT}", describe(error))),
+        _ => rejection(error).map_or_else(|| io::Error::other(describe(error)), rejected),
     }
 }
 
 /// What went wrong, in the words of the server where it said any.
-fn told(error: &Error) -> String {
+fn describe(error: &Error) -> String {
     match error.as_db_error() {
         Some(error) => format!("{} ({})", error.message(), error.code().code()),
         None => error.to_string(),
     }
 }
 
-fn trouble(error: &Error) -> Trouble {
-    let text = told(error);
+fn classify(error: &Error) -> StatementError {
+    let text = describe(error);
     match error.code() {
-        Some(code) if *code == SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN => Trouble::Refused(text),
-        Some(code) if code.code().starts_with(ROLLED_BACK) => Trouble::Conflict(text),
-        Some(_) => Trouble::Refused(text),
-        None => Trouble::Lost(format!("the connection failed: {text}")),
+        Some(code) if *code == SqlState::T_R_STATEMENT_COMPLETION_UNKNOWN => StatementError::Refused(text),
+        Some(code) if code.code().starts_with(ROLLED_BACK) => StatementError::Conflict(text),
+        Some(_) => StatementError::Refused(text),
+        None => StatementError::NoResponse(format!("the connection failed: {text}")),
     }
 }
 
@@ -238,7 +239,7 @@ impl PostgreSqlConn {
             false => None,
         };
         let connected = async {
-            let (client, carrier) = open(account, to.addr).await?;
+            let (client, connection_task) = open(account, to.addr).await?;
             let prepare = async |text| {
                 let prepared = client.prepare(&in_table(&account.table, text)).await;
                 prepared.map_err(|error| refused(&error))
@@ -263,25 +264,25 @@ impl PostgreSqlConn {
                 commit_lock,
                 dest: to.node,
                 usable: true,
-                _carrier: carrier,
+                _connection_task: connection_task,
             })
         };
         timeout(to.timeout, connected).await?
     }
 
-    async fn order(&self, statement: &str) -> Result<(), Trouble> {
+    async fn execute_statement(&self, statement: &str) -> Result<(), StatementError> {
         transcript::sent(|| statement.to_owned());
         let done = self.client.batch_execute(statement).await;
-        done.map_err(|error| trouble(&error))
+        done.map_err(|error| classify(&error))
     }
 
-    async fn change(&self, statement: &Statement, name: &str, text: &str) -> Result<(), Trouble> {
+    async fn change(&self, statement: &Statement, name: &str, text: &str) -> Result<(), StatementError> {
         transcript::sent(|| {
             let text = transcript::excerpt(text.as_bytes());
             format!("INSERT '{text}' into the row {name} … ON CONFLICT DO UPDATE")
         });
         let done = self.client.execute(statement, &[&name, &text]).await;
-        done.map(drop).map_err(|error| trouble(&error))
+        done.map(drop).map_err(|error| classify(&error))
     }
 }
 
@@ -322,33 +323,33 @@ impl Session for PostgreSqlConn {
         self.commit_lock.clone()
     }
 
-    async fn begin(&mut self, read_mode: &str) -> Result<(), Trouble> {
-        self.order(&format!("BEGIN ISOLATION LEVEL {}", level(read_mode)))
+    async fn begin(&mut self, read_mode: &str) -> Result<(), StatementError> {
+        self.execute_statement(&format!("BEGIN ISOLATION LEVEL {}", level(read_mode)))
             .await
     }
 
-    async fn read(&mut self, name: &str) -> Result<Option<String>, Trouble> {
+    async fn read(&mut self, name: &str) -> Result<Option<String>, StatementError> {
         transcript::sent(|| format!("SELECT the row {name}"));
         let row = self.client.query_opt(&self.read, &[&name]).await;
         let held = row.and_then(|row| row.map(|row| row.try_get(0)).transpose());
         held.map(|held| held.map(|LossyText(text)| text))
-            .map_err(|error| trouble(&error))
+            .map_err(|error| classify(&error))
     }
 
-    async fn write(&mut self, name: &str, text: &str) -> Result<(), Trouble> {
+    async fn write(&mut self, name: &str, text: &str) -> Result<(), StatementError> {
         self.change(&self.write, name, text).await
     }
 
-    async fn append(&mut self, name: &str, text: &str) -> Result<(), Trouble> {
+    async fn append(&mut self, name: &str, text: &str) -> Result<(), StatementError> {
         self.change(&self.append, name, text).await
     }
 
-    async fn commit(&mut self) -> Result<(), Trouble> {
-        self.order("COMMIT").await
+    async fn commit(&mut self) -> Result<(), StatementError> {
+        self.execute_statement("COMMIT").await
     }
 
-    async fn roll_back(&mut self) -> Result<(), Trouble> {
-        self.order("ROLLBACK").await
+    async fn roll_back(&mut self) -> Result<(), StatementError> {
+        self.execute_statement("ROLLBACK").await
     }
 }
 
@@ -357,27 +358,27 @@ async fn query(account: &Account, at: Endpoint, sql: &str) -> Result<Vec<SimpleQ
     let opened = timeout(at.timeout, open(account, at.addr))
         .await
         .map_err(|_| StatusError::login_timed_out())?;
-    let (client, _carrier) = opened?;
+    let (client, _connection_task) = opened?;
     let response = timeout(at.timeout, client.simple_query(sql)).await;
     let response = response.map_err(|_| StatusError::NoAnswer("the request timed out".to_owned()))?;
-    response.map_err(|error| StatusError::NoAnswer(told(&error)))
+    response.map_err(|error| StatusError::NoAnswer(describe(&error)))
 }
 
 /// Asks a server for its role. The one that accepts writes is the leader.
 async fn status(driver: &Postgres, of: Endpoint) -> Result<NodeStatus, StatusError> {
-    let (node, answer) = (of.node, query(&driver.account, of, STATUS).await?);
-    let row = answer.iter().find_map(|message| match message {
+    let (node, messages) = (of.node, query(&driver.account, of, STATUS).await?);
+    let row = messages.iter().find_map(|message| match message {
         SimpleQueryMessage::Row(row) => Some([row.get(0)?, row.get(1)?, row.get(2)?]),
         _ => None,
     });
-    let standing = row.and_then(|[follows, timeline, position]| {
+    let parsed = row.and_then(|[follows, timeline, position]| {
         Some((
             follows == "t",
             timeline.parse().ok()?,
             Version(position.parse().ok()?),
         ))
     });
-    let Some((follows, timeline, position)) = standing else {
+    let Some((follows, timeline, position)) = parsed else {
         return Err(StatusError::NoAnswer(format!(
             "unexpected response to the status query: {row:?}"
         )));

@@ -23,13 +23,13 @@ use crate::padding::Padding;
 
 /// Why a statement brought nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Trouble {
+pub(super) enum StatementError {
     /// The transaction met another, and was undone for that.
     Conflict(String),
     /// The database refuses the statement.
     Refused(String),
     /// There is no answer.
-    Lost(String),
+    NoResponse(String),
 }
 
 /// A session with a database, which has one transaction at a time.
@@ -43,34 +43,34 @@ pub(super) trait Session {
     }
 
     /// Begins a transaction of the level that this read mode names.
-    async fn begin(&mut self, read_mode: &str) -> Result<(), Trouble>;
+    async fn begin(&mut self, read_mode: &str) -> Result<(), StatementError>;
 
     /// What the row of this name holds, if there is one.
-    async fn read(&mut self, name: &str) -> Result<Option<String>, Trouble>;
+    async fn read(&mut self, name: &str) -> Result<Option<String>, StatementError>;
 
     /// Lets the row hold this text.
-    async fn write(&mut self, name: &str, text: &str) -> Result<(), Trouble>;
+    async fn write(&mut self, name: &str, text: &str) -> Result<(), StatementError>;
 
     /// Puts this text behind what the row holds.
-    async fn append(&mut self, name: &str, text: &str) -> Result<(), Trouble>;
+    async fn append(&mut self, name: &str, text: &str) -> Result<(), StatementError>;
 
     /// Commits the transaction.
-    async fn commit(&mut self) -> Result<(), Trouble>;
+    async fn commit(&mut self) -> Result<(), StatementError>;
 
     /// Undoes it.
-    async fn roll_back(&mut self) -> Result<(), Trouble>;
+    async fn roll_back(&mut self) -> Result<(), StatementError>;
 }
 
 /// Why a request has no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Unserved {
+struct RequestFailure {
     code: ErrorCode,
     text: String,
     /// Whether a transaction may still be open: then the session cannot be used again.
     is_open: bool,
 }
 
-impl Unserved {
+impl RequestFailure {
     fn new(code: ErrorCode, text: impl Into<String>) -> Self {
         Self {
             code,
@@ -80,19 +80,19 @@ impl Unserved {
     }
 
     /// Before its end was asked for, nothing of a transaction can last.
-    fn before_commit(trouble: Trouble) -> Self {
-        match trouble {
-            Trouble::Conflict(text) => Self::new(ErrorCode::TXN_CONFLICT, text),
-            Trouble::Refused(text) => Self::new(ErrorCode::ABORT, text),
-            Trouble::Lost(text) => Self::new(ErrorCode::TEMPORARILY_UNAVAILABLE, text),
+    fn before_commit(error: StatementError) -> Self {
+        match error {
+            StatementError::Conflict(text) => Self::new(ErrorCode::TXN_CONFLICT, text),
+            StatementError::Refused(text) => Self::new(ErrorCode::ABORT, text),
+            StatementError::NoResponse(text) => Self::new(ErrorCode::TEMPORARILY_UNAVAILABLE, text),
         }
     }
 
     /// A commit that failed for a conflict did not happen. Of any other end nobody knows.
-    fn at_commit(trouble: Trouble) -> Self {
-        match trouble {
-            Trouble::Conflict(text) => Self::new(ErrorCode::TXN_CONFLICT, text),
-            Trouble::Refused(text) | Trouble::Lost(text) => Self {
+    fn at_commit(error: StatementError) -> Self {
+        match error {
+            StatementError::Conflict(text) => Self::new(ErrorCode::TXN_CONFLICT, text),
+            StatementError::Refused(text) | StatementError::NoResponse(text) => Self {
                 is_open: true,
                 ..Self::new(ErrorCode::CRASH, text)
             },
@@ -121,7 +121,9 @@ pub(super) async fn complete(
             };
             (Completion::of(reply, is_read), true)
         }
-        Err(Unserved { code, text, is_open }) => (Completion::without_reply(code, is_read, text), !is_open),
+        Err(RequestFailure { code, text, is_open }) => {
+            (Completion::without_reply(code, is_read, text), !is_open)
+        }
     }
 }
 
@@ -129,7 +131,7 @@ async fn serve(
     session: &mut impl Session,
     body: &RequestBody<'_>,
     deadline: Instant,
-) -> Result<ReplyBody, Unserved> {
+) -> Result<ReplyBody, RequestFailure> {
     let register = |key: &u64| Object {
         kind: Kind::Key,
         key: register_name(*key),
@@ -137,7 +139,7 @@ async fn serve(
     let (version, single_row) = (Version(0), SINGLE_ROW.name);
     match body {
         RequestBody::Other { body, .. } => {
-            let asked = forms::asked(body).map_err(|(code, text)| Unserved::new(code, text))?;
+            let asked = forms::asked(body).map_err(|(code, text)| RequestFailure::new(code, text))?;
             let read_mode = body.get("read_mode").and_then(Value::as_str).unwrap_or_default();
             let results = transact(session, read_mode, None, &asked.steps, deadline).await?;
             Ok(ReplyBody::Other(asked.form.answer(results)))
@@ -149,7 +151,7 @@ async fn serve(
                 [Content::Number(value)] => Some(value),
                 [Content::Nothing] => None,
                 _ => {
-                    return Err(Unserved::new(
+                    return Err(RequestFailure::new(
                         MALFORMED,
                         "a register holds a list, which no client writes",
                     ));
@@ -179,16 +181,16 @@ async fn serve(
             .await
             {
                 Ok(_) => Ok(ReplyBody::CasOk { version }),
-                Err(Unserved {
+                Err(RequestFailure {
                     code: code @ ErrorCode::PRECONDITION_FAILED,
                     text,
                     is_open: false,
                     ..
                 }) => Ok(ReplyBody::error(code, text)),
-                Err(unserved) => Err(unserved),
+                Err(failure) => Err(failure),
             }
         }
-        _ => Err(Unserved::new(
+        _ => Err(RequestFailure::new(
             ErrorCode::NOT_SUPPORTED,
             "the SQL client does not support this request",
         )),
@@ -202,17 +204,17 @@ async fn transact(
     expected: Option<i64>,
     steps: &[Step],
     deadline: Instant,
-) -> Result<Vec<Content>, Unserved> {
-    let open = |code, text: &str| Unserved {
+) -> Result<Vec<Content>, RequestFailure> {
+    let open = |code, text: &str| RequestFailure {
         is_open: true,
-        ..Unserved::new(code, text)
+        ..RequestFailure::new(code, text)
     };
-    let brought = match timeout_at(deadline, carry_out(session, read_mode, expected, steps)).await {
-        Ok(Ok(brought)) => brought,
-        Ok(Err(mut unserved)) => {
-            let undone = timeout_at(deadline, session.roll_back()).await;
-            unserved.is_open = !matches!(undone, Ok(Ok(())));
-            return Err(unserved);
+    let results = match timeout_at(deadline, execute_steps(session, read_mode, expected, steps)).await {
+        Ok(Ok(results)) => results,
+        Ok(Err(mut failure)) => {
+            let rollback = timeout_at(deadline, session.roll_back()).await;
+            failure.is_open = !matches!(rollback, Ok(Ok(())));
+            return Err(failure);
         }
         Err(_) => {
             let text = "timed out before COMMIT, so nothing was committed";
@@ -227,39 +229,42 @@ async fn transact(
         None => None,
     };
     match timeout_at(deadline, session.commit()).await {
-        Ok(Ok(())) => Ok(brought),
-        Ok(Err(trouble)) => Err(Unserved::at_commit(trouble)),
+        Ok(Ok(())) => Ok(results),
+        Ok(Err(error)) => Err(RequestFailure::at_commit(error)),
         Err(_) => Err(open(ErrorCode::TIMEOUT, "COMMIT timed out")),
     }
 }
 
 /// All steps but the last one, which is to commit them.
-async fn carry_out(
+async fn execute_steps(
     session: &mut impl Session,
     read_mode: &str,
     expected: Option<i64>,
     steps: &[Step],
-) -> Result<Vec<Content>, Unserved> {
-    session.begin(read_mode).await.map_err(Unserved::before_commit)?;
-    let mut brought = Vec::with_capacity(steps.len());
+) -> Result<Vec<Content>, RequestFailure> {
+    session
+        .begin(read_mode)
+        .await
+        .map_err(RequestFailure::before_commit)?;
+    let mut results = Vec::with_capacity(steps.len());
     for step in steps {
         if let Some(expected) = expected
-            && held(session, step.object()).await? != Content::Number(expected)
+            && read_object(session, step.object()).await? != Content::Number(expected)
         {
-            return Err(Unserved::new(
+            return Err(RequestFailure::new(
                 ErrorCode::PRECONDITION_FAILED,
                 "the register holds another value",
             ));
         }
-        brought.push(take(session, step).await?);
+        results.push(execute_step(session, step).await?);
     }
-    Ok(brought)
+    Ok(results)
 }
 
-async fn take(session: &mut impl Session, step: &Step) -> Result<Content, Unserved> {
-    let failed = Unserved::before_commit;
+async fn execute_step(session: &mut impl Session, step: &Step) -> Result<Content, RequestFailure> {
+    let failed = RequestFailure::before_commit;
     match step {
-        Step::Read(object) => held(session, object).await,
+        Step::Read(object) => read_object(session, object).await,
         Step::Write(object, value) => {
             let text = padding_of(session, object).encode(*value);
             session.write(&name(object), &text).await.map_err(failed)?;
@@ -271,10 +276,10 @@ async fn take(session: &mut impl Session, step: &Step) -> Result<Content, Unserv
             Ok(Content::Nothing)
         }
         Step::Add(object, _) | Step::Append(object, _) | Step::Take(object) | Step::ReadFrom(object, _) => {
-            let mut objects = Objects::from_iter([(object.clone(), held(session, object).await?)]);
+            let mut objects = Objects::from_iter([(object.clone(), read_object(session, object).await?)]);
             let results = objects.execute(Version(0), &[step.clone(), Step::Read(object.clone())]);
             let Ok(Ok([result, after])) = results.map(<[Content; 2]>::try_from) else {
-                return Err(Unserved::new(
+                return Err(RequestFailure::new(
                     MALFORMED,
                     "a row does not have the type that was written",
                 ));
@@ -287,7 +292,7 @@ async fn take(session: &mut impl Session, step: &Step) -> Result<Content, Unserv
             }
             Ok(result)
         }
-        _ => Err(Unserved::new(
+        _ => Err(RequestFailure::new(
             ErrorCode::NOT_SUPPORTED,
             "the SQL client does not support this request",
         )),
@@ -303,18 +308,18 @@ fn padding_of(session: &impl Session, object: &Object) -> Padding {
 }
 
 /// The content of an object's row. A text that cannot be decoded is quoted in the error.
-async fn held(session: &mut impl Session, object: &Object) -> Result<Content, Unserved> {
+async fn read_object(session: &mut impl Session, object: &Object) -> Result<Content, RequestFailure> {
     let text = session
         .read(&name(object))
         .await
-        .map_err(Unserved::before_commit)?;
+        .map_err(RequestFailure::before_commit)?;
     let text = text.unwrap_or_default();
     // The key of a transaction may hold a list.
     let text = match text.is_empty() || text.ends_with(',') {
         true => &text,
         false => padding_of(session, object).strip_text(&text),
     };
-    decode(text.as_bytes()).map_err(|(code, text)| Unserved::new(code, text))
+    decode(text.as_bytes()).map_err(|(code, text)| RequestFailure::new(code, text))
 }
 
 #[cfg(test)]

@@ -23,12 +23,12 @@ use super::{Access, QUORUM, SESSION_TIMEOUT_MS, SYNC_LOCAL};
 use crate::call::{Call, Completion};
 use crate::client::{UNAUTHORIZED, is_malformed, malformed};
 use crate::driver::{Connection, Endpoint};
-use crate::optimistic::{Lost, without_effect};
+use crate::optimistic::{RequestError, without_effect};
 use crate::stream::Stream;
 use crate::transcript::excerpt;
 
 /// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
-const ANSWER_BYTES_MAX: i32 = 16 << 20;
+const RESPONSE_BYTES_MAX: i32 = 16 << 20;
 /// How often a write is tried that meets another client's first write of the same register.
 const CREATE_TRIES: usize = 3;
 
@@ -48,44 +48,44 @@ pub(super) struct ZooKeeperConn {
 }
 
 /// An answer: its error, 0 where there is none, and the record that follows.
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) error: i32,
     record: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     /// The part of the record that `read` reads.
-    pub(super) fn read<T>(&self, read: impl FnOnce(&mut Reader<'_>) -> Option<T>) -> Result<T, Lost> {
+    pub(super) fn read<T>(&self, read: impl FnOnce(&mut Reader<'_>) -> Option<T>) -> Result<T, RequestError> {
         read(&mut Reader(&self.record)).ok_or_else(|| malformed("truncated response"))
     }
 
     /// A refusal that is not foreseen. A server sends one instead of an effect, but which it may send after a proposal
     /// is nowhere promised.
-    pub(super) fn refusal(&self) -> Lost {
+    pub(super) fn refusal(&self) -> RequestError {
         refusal(self.error)
     }
 }
 
-pub(super) fn refusal(error: i32) -> Lost {
+pub(super) fn refusal(error: i32) -> RequestError {
     match REJECTIONS.contains(&error) {
         true => (
             UNAUTHORIZED,
             format!("ZooKeeper denied access (error {error}); check `user` and `password` in [client]"),
         ),
-        false => broke(format!("ZooKeeper error {error}")),
+        false => indeterminate(format!("ZooKeeper error {error}")),
     }
 }
 
-pub(super) fn broke(text: impl Into<String>) -> Lost {
+pub(super) fn indeterminate(text: impl Into<String>) -> RequestError {
     (ErrorCode::CRASH, text.into())
 }
 
-fn late() -> Lost {
+fn timed_out() -> RequestError {
     (ErrorCode::TIMEOUT, "the request timed out".to_owned())
 }
 
 /// A register's value.
-fn value(data: &[u8]) -> Result<i64, Lost> {
+fn value(data: &[u8]) -> Result<i64, RequestError> {
     let value = str::from_utf8(data).ok().and_then(|text| text.parse().ok());
     value.ok_or_else(|| malformed(format!("`{}` is not a value that was written", excerpt(data))))
 }
@@ -109,7 +109,7 @@ impl ZooKeeperConn {
         self.stream.read_ready(&mut [0]).is_some()
     }
 
-    async fn carry_out(&mut self, body: &RequestBody<'_>) -> Result<ReplyBody, Lost> {
+    async fn execute(&mut self, body: &RequestBody<'_>) -> Result<ReplyBody, RequestError> {
         match body {
             RequestBody::Connect { last_seen } => self.begin(*last_seen, SESSION_TIMEOUT_MS).await,
             RequestBody::Read { key, read_mode } => {
@@ -143,19 +143,23 @@ impl ZooKeeperConn {
     }
 
     /// A new session of somebody who has seen so much. A server that is behind closes the connection.
-    pub(super) async fn begin(&mut self, last_seen: Version, timeout_ms: i32) -> Result<ReplyBody, Lost> {
+    pub(super) async fn begin(
+        &mut self,
+        last_seen: Version,
+        timeout_ms: i32,
+    ) -> Result<ReplyBody, RequestError> {
         self.send(Frame::connect(last_seen, timeout_ms)).await?;
-        let answer = self.receive().await?;
-        let mut reader = Reader(&answer);
+        let response = self.receive().await?;
+        let mut reader = Reader(&response);
         let (_protocol, timeout_ms) = (reader.int(), reader.int());
         if timeout_ms < Some(1) {
-            return Err(broke("the session was refused"));
+            return Err(indeterminate("the session was refused"));
         }
         if let Some(digest) = &self.access.digest {
             let frame = Frame::request(AUTH_XID, AUTH).int(0).text("digest").text(digest);
-            let answer = self.exchange(AUTH_XID, frame).await?;
-            if answer.error != 0 {
-                return Err(answer.refusal());
+            let response = self.exchange(AUTH_XID, frame).await?;
+            if response.error != 0 {
+                return Err(response.refusal());
             }
         }
         Ok(ReplyBody::ConnectOk)
@@ -172,69 +176,74 @@ impl ZooKeeperConn {
     }
 
     /// Lets the server catch up, as far as the read mode promises; without one, with all that was ever answered.
-    pub(super) async fn catch_up(&mut self, read_mode: Option<&str>) -> Result<(), Lost> {
-        let answer = match read_mode.unwrap_or(QUORUM) {
+    pub(super) async fn catch_up(&mut self, read_mode: Option<&str>) -> Result<(), RequestError> {
+        let response = match read_mode.unwrap_or(QUORUM) {
             // What is written changes nothing. Once the server has applied it, it has applied all that was written before.
             QUORUM => {
-                self.ask(MULTI, |frame| {
+                self.request(MULTI, |frame| {
                     frame.step(CHECK).text("/").int(ANY_VERSION).end_of_steps()
                 })
                 .await?
             }
-            SYNC_LOCAL => self.ask(SYNC, |frame| frame.text("/")).await?,
+            SYNC_LOCAL => self.request(SYNC, |frame| frame.text("/")).await?,
             _ => return Ok(()),
         };
-        match answer.error {
+        match response.error {
             0 => Ok(()),
-            _ => Err(answer.refusal()),
+            _ => Err(response.refusal()),
         }
     }
 
     /// A node's data, with what else is known of it; `None` where there is no such node.
-    pub(super) async fn get(&mut self, path: &str) -> Result<Option<(Vec<u8>, Stat)>, Lost> {
-        let answer = self.ask(GET_DATA, |frame| frame.text(path).byte(0)).await?;
-        match answer.error {
-            0 => answer
+    pub(super) async fn get(&mut self, path: &str) -> Result<Option<(Vec<u8>, Stat)>, RequestError> {
+        let response = self.request(GET_DATA, |frame| frame.text(path).byte(0)).await?;
+        match response.error {
+            0 => response
                 .read(|reader| Some((reader.buffer()?.to_owned(), reader.stat()?)))
                 .map(Some),
             NO_NODE => Ok(None),
-            _ => Err(answer.refusal()),
+            _ => Err(response.refusal()),
         }
     }
 
     /// Replaces a node's data if it is of this version. `None` where there is no such node, or version.
-    async fn set(&mut self, path: &str, data: &str, data_version: i32) -> Result<Option<Version>, Lost> {
-        let answer = self
-            .ask(SET_DATA, |frame| frame.text(path).text(data).int(data_version))
+    async fn set(
+        &mut self,
+        path: &str,
+        data: &str,
+        data_version: i32,
+    ) -> Result<Option<Version>, RequestError> {
+        let response = self
+            .request(SET_DATA, |frame| frame.text(path).text(data).int(data_version))
             .await?;
-        match answer.error {
-            0 => Ok(Some(answer.read(|reader| reader.stat())?.modified)),
+        match response.error {
+            0 => Ok(Some(response.read(|reader| reader.stat())?.modified)),
             NO_NODE | BAD_VERSION => Ok(None),
-            _ => Err(answer.refusal()),
+            _ => Err(response.refusal()),
         }
     }
 
     /// Makes a node that stays. `None` where there is one already.
-    pub(super) async fn create(&mut self, path: &str, data: &str) -> Result<Option<Version>, Lost> {
+    pub(super) async fn create(&mut self, path: &str, data: &str) -> Result<Option<Version>, RequestError> {
         let is_private = self.is_private();
-        let answer = self
-            .ask(CREATE2, |frame| {
+        let response = self
+            .request(CREATE2, |frame| {
                 frame.text(path).text(data).acl(is_private).int(PERSISTENT)
             })
             .await?;
-        match answer.error {
+        match response.error {
             0 => Ok(Some(
-                answer
+                response
                     .read(|reader| reader.buffer().and_then(|_| reader.stat()))?
                     .modified,
             )),
             NODE_EXISTS => Ok(None),
-            _ => Err(answer.refusal()),
+            _ => Err(response.refusal()),
         }
     }
 
     /// Replaces a node's data, or makes the node.
-    pub(super) async fn write(&mut self, path: &str, data: &str) -> Result<Version, Lost> {
+    pub(super) async fn write(&mut self, path: &str, data: &str) -> Result<Version, RequestError> {
         for _ in 0..CREATE_TRIES {
             if let Some(version) = self.set(path, data, ANY_VERSION).await? {
                 return Ok(version);
@@ -250,7 +259,7 @@ impl ZooKeeperConn {
         ))
     }
 
-    async fn cas(&mut self, key: u64, from: i64, to: i64) -> Result<ReplyBody, Lost> {
+    async fn cas(&mut self, key: u64, from: i64, to: i64) -> Result<ReplyBody, RequestError> {
         // Until the write leaves nothing can have an effect.
         let path = self.path(&format!("r{key}"));
         let found = self.get(&path).await.map_err(without_effect)?;
@@ -270,47 +279,47 @@ impl ZooKeeperConn {
     }
 
     /// Sends a request, of which `fill` writes all but the header, and awaits its answer.
-    pub(super) async fn ask(
+    pub(super) async fn request(
         &mut self,
         operation: i32,
         fill: impl FnOnce(Frame) -> Frame,
-    ) -> Result<Answer, Lost> {
+    ) -> Result<Response, RequestError> {
         self.last_xid += 1;
         let xid = self.last_xid;
         self.exchange(xid, fill(Frame::request(xid, operation))).await
     }
 
-    async fn exchange(&mut self, xid: i32, request: Frame) -> Result<Answer, Lost> {
+    async fn exchange(&mut self, xid: i32, request: Frame) -> Result<Response, RequestError> {
         self.send(request).await?;
         let frame = self.receive().await?;
         let mut reader = Reader(&frame);
         let header = (reader.int(), reader.long(), reader.int());
-        let (Some(answered), Some(zxid), Some(error)) = header else {
+        let (Some(response_xid), Some(zxid), Some(error)) = header else {
             return Err(malformed("truncated response"));
         };
-        if answered != xid {
+        if response_xid != xid {
             return Err(malformed(format!(
-                "received a response to request {answered}, expected {xid}"
+                "received a response to request {response_xid}, expected {xid}"
             )));
         }
         self.zxid = self.zxid.max(zxid);
-        Ok(Answer {
+        Ok(Response {
             error,
             record: reader.0.to_owned(),
         })
     }
 
-    async fn send(&mut self, frame: Frame) -> Result<(), Lost> {
+    async fn send(&mut self, frame: Frame) -> Result<(), RequestError> {
         match timeout_at(self.deadline, self.stream.send(&frame.bytes())).await {
-            Ok(sent) => sent.map_err(|error| broke(format!("the connection failed: {error}"))),
-            Err(_) => Err(late()),
+            Ok(sent) => sent.map_err(|error| indeterminate(format!("the connection failed: {error}"))),
+            Err(_) => Err(timed_out()),
         }
     }
 
-    async fn receive(&mut self) -> Result<Vec<u8>, Lost> {
+    async fn receive(&mut self) -> Result<Vec<u8>, RequestError> {
         let received = async {
             let length = self.stream.read_i32().await?;
-            if !(0..=ANSWER_BYTES_MAX).contains(&length) {
+            if !(0..=RESPONSE_BYTES_MAX).contains(&length) {
                 let text = format!("invalid response length: {length} bytes");
                 return Err(io::Error::new(io::ErrorKind::InvalidData, text));
             }
@@ -320,8 +329,10 @@ impl ZooKeeperConn {
         };
         match timeout_at(self.deadline, received).await {
             Ok(Err(error)) if is_malformed(&error) => Err(malformed(error.to_string())),
-            Ok(received) => received.map_err(|error| broke(format!("the connection failed: {error}"))),
-            Err(_) => Err(late()),
+            Ok(received) => {
+                received.map_err(|error| indeterminate(format!("the connection failed: {error}")))
+            }
+            Err(_) => Err(timed_out()),
         }
     }
 }
@@ -338,7 +349,7 @@ impl Connection for ZooKeeperConn {
         // A call that is given up half way leaves answers behind that nobody awaits.
         self.usable = false;
         self.deadline = Instant::now() + call.timeout;
-        match self.carry_out(&call.body).await {
+        match self.execute(&call.body).await {
             Ok(body) => {
                 self.usable = true;
                 let served = Served {

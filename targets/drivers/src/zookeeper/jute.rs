@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_is_not_read() {
+    fn a_truncated_record_is_not_decoded() {
         let mut reader = Reader(&[0, 0, 0, 9, 1]);
         assert_eq!(reader.buffer(), None);
         assert_eq!(Reader(&[0, 0]).int(), None);

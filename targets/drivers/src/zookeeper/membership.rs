@@ -3,25 +3,25 @@
 use async_trait::async_trait;
 use splitbrain_consensus::Version;
 
-use super::client::{ZooKeeperConn, broke};
+use super::client::{ZooKeeperConn, indeterminate};
 use super::jute::{CLOSE_SESSION, RECONFIG};
 use super::{Access, SESSION_TIMEOUT_MS};
 use crate::client::within;
 use crate::driver::Endpoint;
 use crate::membership::{Member, Membership};
-use crate::optimistic::Lost;
+use crate::optimistic::RequestError;
 use crate::status::StatusError;
 
 /// The length of a null string.
 const NULL: i32 = -1;
 
 /// Opens a session, and reads the configuration that the server has applied.
-async fn configuration(access: &Access, at: Endpoint) -> Result<(ZooKeeperConn, String), Lost> {
+async fn configuration(access: &Access, at: Endpoint) -> Result<(ZooKeeperConn, String), RequestError> {
     let connected = ZooKeeperConn::connect(access, at).await;
-    let mut conn = connected.map_err(|error| broke(error.to_string()))?;
+    let mut conn = connected.map_err(|error| indeterminate(error.to_string()))?;
     conn.begin(Version(0), SESSION_TIMEOUT_MS).await?;
     let (data, _) =
-        (conn.get("/zookeeper/config").await?).ok_or_else(|| broke("there is no configuration"))?;
+        (conn.get("/zookeeper/config").await?).ok_or_else(|| indeterminate("there is no configuration"))?;
     Ok((conn, String::from_utf8_lossy(&data).into_owned()))
 }
 
@@ -30,15 +30,15 @@ async fn reconfigure(
     at: Endpoint,
     leaving: Option<&Member>,
     joining: Option<&Member>,
-) -> Result<(), Lost> {
+) -> Result<(), RequestError> {
     let (mut conn, text) = configuration(access, at).await?;
     // The version makes a delayed request fail.
     let version = text.lines().find_map(|line| line.strip_prefix("version="));
     let version = version.and_then(|hex| i64::from_str_radix(hex, 16).ok());
-    let version = version.ok_or_else(|| broke("the configuration has no version"))?;
+    let version = version.ok_or_else(|| indeterminate("the configuration has no version"))?;
     let joining = joining.map(|member| format!("server.{}={}", member.id.0, member.address));
     let leaving = leaving.map(|member| member.id.0.to_string());
-    let response = conn.ask(RECONFIG, |frame| {
+    let response = conn.request(RECONFIG, |frame| {
         let frame = [&joining, &leaving]
             .into_iter()
             .fold(frame, |frame, list| match list {
@@ -59,7 +59,7 @@ impl Membership for Access {
     async fn list(&self, at: Endpoint) -> Result<Vec<String>, StatusError> {
         within(at.timeout, async {
             let (mut conn, text) = configuration(self, at).await?;
-            conn.ask(CLOSE_SESSION, |frame| frame).await?;
+            conn.request(CLOSE_SESSION, |frame| frame).await?;
             let voters = text.lines().filter(|line| line.contains(":participant"));
             Ok(voters.map(str::to_owned).collect())
         })

@@ -5,16 +5,16 @@ use splitbrain_service::forms;
 use splitbrain_service::objects::{Content, Kind, Object, Step};
 use splitbrain_service::wire::{ErrorCode, ReplyBody};
 
-use super::client::{Answer, ZooKeeperConn, broke, refusal};
+use super::client::{Response, ZooKeeperConn, indeterminate, refusal};
 use super::jute::{
     ANY_VERSION, BAD_VERSION, CHECK, CREATE2, DELETE, ERROR, Frame, GET_DATA, MULTI, MULTI_READ, NO_NODE,
     NODE_EXISTS, PERSISTENT, Reader, SET_DATA,
 };
-use crate::optimistic::{self, Held, Lost, Store, decode, encode, name};
+use crate::optimistic::{self, RequestError, Store, Versioned, decode, encode, name};
 
 impl ZooKeeperConn {
     /// Answers a request of these fields.
-    pub(super) async fn serve(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, Lost> {
+    pub(super) async fn serve(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         match body.get("type").and_then(Value::as_str) {
             Some("acquire") => return self.acquire(body).await,
             Some("release") => return self.release(body).await,
@@ -25,7 +25,7 @@ impl ZooKeeperConn {
             Err((code, text)) => return Ok(ReplyBody::error(code, text)),
         };
         let read_mode = body.get("read_mode").and_then(Value::as_str);
-        let brought = match asked.steps.as_slice() {
+        let result = match asked.steps.as_slice() {
             [Step::Append(object, element)] if object.kind == Kind::Set => self.add(*element).await?,
             [Step::Read(object)] if object.kind == Kind::Set => {
                 self.catch_up(read_mode).await?;
@@ -50,7 +50,7 @@ impl ZooKeeperConn {
                 return optimistic::serve(&mut Nodes(self), &asked, deadline).await;
             }
         };
-        Ok(ReplyBody::Other(asked.form.answer(vec![brought])))
+        Ok(ReplyBody::Other(asked.form.answer(vec![result])))
     }
 }
 
@@ -66,11 +66,14 @@ impl Store for Nodes<'_> {
     type Version = Option<i32>;
 
     /// A server reads several nodes at one moment: it applies no write while any client reads (`CommitProcessor`).
-    async fn look(&mut self, objects: &[Object]) -> Result<Vec<Held<Option<i32>>>, Lost> {
+    async fn read_snapshot(
+        &mut self,
+        objects: &[Object],
+    ) -> Result<Vec<Versioned<Option<i32>>>, RequestError> {
         let root = self.0.access.root.clone();
         let read = |frame: Frame, object| frame.step(GET_DATA).text(&path(&root, object)).byte(0);
-        let ask = |frame| objects.iter().fold(frame, read).end_of_steps();
-        let answer = self.0.ask(MULTI_READ, ask).await?;
+        let fill = |frame| objects.iter().fold(frame, read).end_of_steps();
+        let response = self.0.request(MULTI_READ, fill).await?;
         let held = |reader: &mut Reader<'_>| {
             Some(match reader.next_step()?? {
                 ERROR => Err(reader.int()?),
@@ -78,15 +81,15 @@ impl Store for Nodes<'_> {
             })
         };
         let all = |reader: &mut Reader<'_>| objects.iter().map(|_| held(reader)).collect::<Option<Vec<_>>>();
-        if answer.error != 0 {
-            return Err(answer.refusal());
+        if response.error != 0 {
+            return Err(response.refusal());
         }
-        let held = answer.read(all)?.into_iter().map(|held| match held {
-            Ok((data, stat)) => Ok(Held {
+        let held = response.read(all)?.into_iter().map(|held| match held {
+            Ok((data, stat)) => Ok(Versioned {
                 content: decode(&data)?,
                 version: Some(stat.data_version),
             }),
-            Err(NO_NODE) => Ok(Held {
+            Err(NO_NODE) => Ok(Versioned {
                 content: Content::Nothing,
                 version: None,
             }),
@@ -98,11 +101,11 @@ impl Store for Nodes<'_> {
     async fn replace(
         &mut self,
         objects: &[Object],
-        before: &[Held<Option<i32>>],
+        before: &[Versioned<Option<i32>>],
         after: &[Content],
-    ) -> Result<bool, Lost> {
+    ) -> Result<bool, RequestError> {
         let (is_private, root) = (self.0.is_private(), self.0.access.root.clone());
-        let step = |frame: Frame, ((object, held), after): ((&Object, &Held<Option<i32>>), &Content)| {
+        let step = |frame: Frame, ((object, held), after): ((&Object, &Versioned<Option<i32>>), &Content)| {
             let (path, data) = (path(&root, object), encode(after));
             let make = |frame: Frame| {
                 let frame = frame.step(CREATE2).text(&path).text(&data);
@@ -117,22 +120,22 @@ impl Store for Nodes<'_> {
             }
         };
         let each = || objects.iter().zip(before).zip(after);
-        let answer = self
+        let response = self
             .0
-            .ask(MULTI, |frame| each().fold(frame, step).end_of_steps())
+            .request(MULTI, |frame| each().fold(frame, step).end_of_steps())
             .await?;
-        is_done(&answer)
+        is_done(&response)
     }
 }
 
 /// Whether all steps were carried out, or none since something had changed.
-fn is_done(answer: &Answer) -> Result<bool, Lost> {
+fn is_done(response: &Response) -> Result<bool, RequestError> {
     /// Of the steps before the one that failed, and of those after it.
-    const NOT_TO_BLAME: [i32; 2] = [0, -2];
-    if answer.error != 0 {
-        return Err(answer.refusal());
+    const SECONDARY_ERRORS: [i32; 2] = [0, -2];
+    if response.error != 0 {
+        return Err(response.refusal());
     }
-    let mut errors = answer.read(|reader| {
+    let mut errors = response.read(|reader| {
         let mut errors = Vec::new();
         // One that was carried out makes the others' answers needless.
         while reader.next_step()? == Some(ERROR) {
@@ -143,10 +146,10 @@ fn is_done(answer: &Answer) -> Result<bool, Lost> {
     if errors.is_empty() {
         return Ok(true);
     }
-    errors.retain(|error| !NOT_TO_BLAME.contains(error));
+    errors.retain(|error| !SECONDARY_ERRORS.contains(error));
     match errors.as_slice() {
         [NO_NODE | BAD_VERSION | NODE_EXISTS] => Ok(false),
         [error] => Err(refusal(*error)),
-        _ => Err(broke(format!("ZooKeeper errors {errors:?}"))),
+        _ => Err(indeterminate(format!("ZooKeeper errors {errors:?}"))),
     }
 }

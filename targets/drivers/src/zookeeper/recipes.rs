@@ -8,7 +8,7 @@ use super::jute::{
     ANY_VERSION, CREATE2, DELETE, GET_CHILDREN, NO_NODE, NODE_EXISTS, PERSISTENT, PERSISTENT_SEQUENTIAL,
 };
 use crate::client::malformed;
-use crate::optimistic::{Lost, without_effect};
+use crate::optimistic::{RequestError, without_effect};
 
 const SET: &str = "set";
 const QUEUE: &str = "queue";
@@ -16,27 +16,27 @@ const QUEUE: &str = "queue";
 const IDS: &str = "ids";
 
 impl ZooKeeperConn {
-    pub(super) async fn add(&mut self, element: i64) -> Result<Content, Lost> {
+    pub(super) async fn add(&mut self, element: i64) -> Result<Content, RequestError> {
         self.create_below(&self.path(SET), &element.to_string(), "", PERSISTENT)
             .await?;
         Ok(Content::Nothing)
     }
 
-    pub(super) async fn elements(&mut self) -> Result<Content, Lost> {
+    pub(super) async fn elements(&mut self) -> Result<Content, RequestError> {
         let elements = self.children(&self.path(SET)).await?;
         let elements = elements.iter().map(|element| element.parse().ok());
-        let strange = || malformed("the set contains an element that no client adds");
+        let invalid = || malformed("the set contains an element that no client adds");
         elements
             .collect::<Option<_>>()
             .map(Content::List)
-            .ok_or_else(strange)
+            .ok_or_else(invalid)
     }
 
-    pub(super) async fn new_id(&mut self) -> Result<Content, Lost> {
+    pub(super) async fn new_id(&mut self) -> Result<Content, RequestError> {
         Ok(Content::Number(self.write(&self.path(IDS), "").await?.0 as i64))
     }
 
-    pub(super) async fn enqueue(&mut self, value: i64) -> Result<Content, Lost> {
+    pub(super) async fn enqueue(&mut self, value: i64) -> Result<Content, RequestError> {
         self.create_below(&self.path(QUEUE), "", &value.to_string(), PERSISTENT_SEQUENTIAL)
             .await?;
         Ok(Content::Nothing)
@@ -44,7 +44,7 @@ impl ZooKeeperConn {
 
     /// Removes the first node that is still there. The children may have been read late: then those before it are gone, and what
     /// came since has higher numbers. Only that there is none must be read after all that was answered.
-    pub(super) async fn dequeue(&mut self) -> Result<Content, Lost> {
+    pub(super) async fn dequeue(&mut self) -> Result<Content, RequestError> {
         let mut is_fresh = false;
         loop {
             let mut children = self.children(&self.path(QUEUE)).await.map_err(without_effect)?;
@@ -71,16 +71,18 @@ impl ZooKeeperConn {
     }
 
     /// The names of the nodes below this one; none where it is not there.
-    pub(super) async fn children(&mut self, path: &str) -> Result<Vec<String>, Lost> {
-        let answer = self.ask(GET_CHILDREN, |frame| frame.text(path).byte(0)).await?;
-        match answer.error {
-            0 => answer.read(|reader| {
+    pub(super) async fn children(&mut self, path: &str) -> Result<Vec<String>, RequestError> {
+        let response = self
+            .request(GET_CHILDREN, |frame| frame.text(path).byte(0))
+            .await?;
+        match response.error {
+            0 => response.read(|reader| {
                 let count = reader.int()?.max(0);
                 let name = |_| Some(String::from_utf8_lossy(reader.buffer()?).into_owned());
                 (0..count).map(name).collect()
             }),
             NO_NODE => Ok(Vec::new()),
-            _ => Err(answer.refusal()),
+            _ => Err(response.refusal()),
         }
     }
 
@@ -91,35 +93,35 @@ impl ZooKeeperConn {
         name: &str,
         data: &str,
         kind: i32,
-    ) -> Result<String, Lost> {
+    ) -> Result<String, RequestError> {
         let (path, is_private) = (format!("{above}/{name}"), self.is_private());
         loop {
-            let answer = self
-                .ask(CREATE2, |frame| {
+            let response = self
+                .request(CREATE2, |frame| {
                     frame.text(&path).text(data).acl(is_private).int(kind)
                 })
                 .await?;
-            match answer.error {
+            match response.error {
                 0 => {
-                    let made = answer.read(|reader| reader.buffer().map(<[u8]>::to_owned))?;
-                    return Ok(String::from_utf8_lossy(&made).into_owned());
+                    let created = response.read(|reader| reader.buffer().map(<[u8]>::to_owned))?;
+                    return Ok(String::from_utf8_lossy(&created).into_owned());
                 }
                 NODE_EXISTS => return Ok(path),
                 NO_NODE => drop(self.create(above, "").await.map_err(without_effect)?),
-                _ => return Err(answer.refusal()),
+                _ => return Err(response.refusal()),
             }
         }
     }
 
     /// Removes a node. Returns whether it was there.
-    pub(super) async fn delete(&mut self, path: &str) -> Result<bool, Lost> {
-        let answer = self
-            .ask(DELETE, |frame| frame.text(path).int(ANY_VERSION))
+    pub(super) async fn delete(&mut self, path: &str) -> Result<bool, RequestError> {
+        let response = self
+            .request(DELETE, |frame| frame.text(path).int(ANY_VERSION))
             .await?;
-        match answer.error {
+        match response.error {
             0 => Ok(true),
             NO_NODE => Ok(false),
-            _ => Err(answer.refusal()),
+            _ => Err(response.refusal()),
         }
     }
 }

@@ -22,16 +22,16 @@ pub(super) async fn status(connector: &Connector, of: Endpoint) -> Result<NodeSt
         .await
         .map_err(io::Error::from)??;
     let mut text = String::new();
-    let answered = timeout(within, async {
+    let received = timeout(within, async {
         stream.send(b"srvr").await?;
         stream.read_to_string(&mut text).await
     });
-    answered.await.map_err(io::Error::from)??;
-    standing(&text, node).ok_or_else(|| StatusError::NoAnswer(text.trim().to_owned()))
+    received.await.map_err(io::Error::from)??;
+    parse_status(&text, node).ok_or_else(|| StatusError::NoAnswer(text.trim().to_owned()))
 }
 
 /// What the answer to `srvr` says. A server that looks for a leader says no more than that it does not serve.
-fn standing(text: &str, node: NodeId) -> Option<NodeStatus> {
+fn parse_status(text: &str, node: NodeId) -> Option<NodeStatus> {
     let field = |name: &str| {
         text.lines()
             .find_map(|line| line.strip_prefix(name))
@@ -73,10 +73,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_tells_its_role_and_what_it_has_applied() {
+    fn a_status_has_the_role_and_the_last_applied_zxid() {
         let text =
             "Zookeeper version: 3.8.0\nLatency min/avg/max: 0/0.0/0\nZxid: 0x300000005\nMode: leader\n";
-        let status = standing(text, NodeId(2)).unwrap();
+        let status = parse_status(text, NodeId(2)).unwrap();
         assert_eq!((status.role, status.term), (Role::Leader, 3));
         assert_eq!(
             (status.leader, status.applied),
@@ -85,14 +85,14 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_has_written_nothing_yet_has_nothing_that_others_lack() {
-        let status = standing("Zxid: 0x200000000\nMode: leader\n", NodeId(1)).unwrap();
+    fn a_leader_without_writes_is_not_ahead_of_its_followers() {
+        let status = parse_status("Zxid: 0x200000000\nMode: leader\n", NodeId(1)).unwrap();
         assert_eq!((status.term, status.committed), (2, Version(0)));
     }
 
     #[test]
     fn a_standalone_server_is_the_leader() {
-        let status = standing("Zxid: 0x7\nMode: standalone\n", NodeId(1)).unwrap();
+        let status = parse_status("Zxid: 0x7\nMode: standalone\n", NodeId(1)).unwrap();
         assert_eq!(
             (status.role, status.term, status.applied),
             (Role::Leader, 0, Version(7))
@@ -100,9 +100,9 @@ mod tests {
     }
 
     #[test]
-    fn a_server_without_a_leader_looks_for_one() {
+    fn a_server_without_a_leader_is_a_candidate() {
         let text = "This ZooKeeper instance is not currently serving requests\n";
-        assert_eq!(standing(text, NodeId(1)).unwrap().role, Role::Candidate);
-        assert_eq!(standing("imok", NodeId(1)), None);
+        assert_eq!(parse_status(text, NodeId(1)).unwrap().role, Role::Candidate);
+        assert_eq!(parse_status("imok", NodeId(1)), None);
     }
 }

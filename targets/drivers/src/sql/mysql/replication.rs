@@ -30,7 +30,7 @@ impl<'a> Replication<'a> {
     }
 
     /// Whether it is a writable replica without a binary log.
-    pub(super) fn keeps_writes_to_itself(&self) -> bool {
+    pub(super) fn is_unlogged_writable_replica(&self) -> bool {
         self.is_on("Slaves_running") && !self.is_on("read_only") && !self.is_on("log_bin")
     }
 }
@@ -58,7 +58,7 @@ mod tests {
             let rows = ["read_only", "log_bin", "Slaves_running", "Slaves_connected"].map(row);
             let server = Replication::of(&rows);
             assert_eq!(
-                (server.is_primary(), server.keeps_writes_to_itself()),
+                (server.is_primary(), server.is_unlogged_writable_replica()),
                 expected,
                 "{enabled:?}"
             );

@@ -38,12 +38,12 @@ fn serve(listener: &TcpListener) -> Vec<&'static str> {
     send(&mut stream, 0, &[GREETING]);
     receive(&mut stream).unwrap();
     send(&mut stream, 2, &[OK]);
-    let (mut heard, mut statements) = (Vec::new(), 0);
+    let (mut received, mut statements) = (Vec::new(), 0);
     while let Some(packet) = receive(&mut stream) {
         match &packet[..] {
             [0x01] => break,
             [0x16, text @ ..] => {
-                heard.push("prepare");
+                received.push("prepare");
                 statements += 1;
                 let marks: Vec<_> = text
                     .iter()
@@ -53,9 +53,9 @@ fn serve(listener: &TcpListener) -> Vec<&'static str> {
                 let prepared = [0, statements, 0, 0, 0, 0, 0, marks.len() as u8, 0, 0, 0, 0];
                 send(&mut stream, 1, &[&[&prepared[..]], &marks[..], &[END]].concat());
             }
-            [0x19, ..] => heard.push("close"),
+            [0x19, ..] => received.push("close"),
             command => {
-                heard.extend(match command {
+                received.extend(match command {
                     [0x17, ..] => Some("execute"),
                     b"\x03SET SESSION wsrep_sync_wait = 7" => Some("sync"),
                     b"\x03START TRANSACTION" => Some("begin"),
@@ -66,11 +66,11 @@ fn serve(listener: &TcpListener) -> Vec<&'static str> {
             }
         }
     }
-    heard
+    received
 }
 
 /// What a server hears of two transactions, one that appends and one that writes and reads.
-async fn heard(read_mode: &str) -> String {
+async fn commands_sent(read_mode: &str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
     let server = thread::spawn(move || serve(&listener));
@@ -90,14 +90,14 @@ async fn heard(read_mode: &str) -> String {
     client.commit().await.unwrap();
     drop(client);
     // The library closes the connection in a task of its own.
-    let heard = tokio::task::spawn_blocking(|| server.join().unwrap());
-    heard.await.unwrap().join(" ")
+    let received = tokio::task::spawn_blocking(|| server.join().unwrap());
+    received.await.unwrap().join(" ")
 }
 
 #[tokio::test]
 async fn statements_are_prepared_once_and_outside_of_transactions() {
     assert_eq!(
-        heard("repeatable-read").await,
+        commands_sent("repeatable-read").await,
         "prepare prepare prepare begin execute commit begin execute execute commit"
     );
 }
@@ -105,7 +105,7 @@ async fn statements_are_prepared_once_and_outside_of_transactions() {
 #[tokio::test]
 async fn in_one_read_mode_each_is_prepared_within_its_transaction() {
     assert_eq!(
-        heard(PREPARED).await,
+        commands_sent(PREPARED).await,
         "sync begin prepare execute close commit begin prepare execute close prepare execute close commit"
     );
 }

@@ -12,9 +12,9 @@ struct Rows {
     /// What the open transaction changes.
     open: BTreeMap<String, String>,
     /// How a commit ends.
-    commit: Option<Trouble>,
+    commit: Option<StatementError>,
     /// How a write ends.
-    write: Option<Trouble>,
+    write: Option<StatementError>,
     /// Whether it no longer answers a read.
     is_silent: bool,
     levels: Vec<String>,
@@ -23,7 +23,7 @@ struct Rows {
 }
 
 impl Rows {
-    fn change(&mut self, name: &str, text: String) -> Result<(), Trouble> {
+    fn change(&mut self, name: &str, text: String) -> Result<(), StatementError> {
         self.open.insert(name.to_owned(), text);
         self.write.clone().map_or(Ok(()), Err)
     }
@@ -38,31 +38,31 @@ impl Session for Rows {
         self.commit_lock.clone()
     }
 
-    async fn begin(&mut self, read_mode: &str) -> Result<(), Trouble> {
+    async fn begin(&mut self, read_mode: &str) -> Result<(), StatementError> {
         self.levels.push(read_mode.to_owned());
         self.open = self.held.clone();
         Ok(())
     }
 
-    async fn read(&mut self, name: &str) -> Result<Option<String>, Trouble> {
+    async fn read(&mut self, name: &str) -> Result<Option<String>, StatementError> {
         if self.is_silent {
             std::future::pending::<()>().await;
         }
         Ok(self.open.get(name).cloned())
     }
 
-    async fn write(&mut self, name: &str, text: &str) -> Result<(), Trouble> {
+    async fn write(&mut self, name: &str, text: &str) -> Result<(), StatementError> {
         self.change(name, text.to_owned())
     }
 
-    async fn append(&mut self, name: &str, text: &str) -> Result<(), Trouble> {
+    async fn append(&mut self, name: &str, text: &str) -> Result<(), StatementError> {
         let before = self.open.get(name).cloned().unwrap_or_default();
         self.change(name, before + text)
     }
 
-    async fn commit(&mut self) -> Result<(), Trouble> {
+    async fn commit(&mut self) -> Result<(), StatementError> {
         match &self.commit {
-            Some(trouble) => Err(trouble.clone()),
+            Some(error) => Err(error.clone()),
             None => {
                 self.held = self.open.clone();
                 Ok(())
@@ -70,13 +70,13 @@ impl Session for Rows {
         }
     }
 
-    async fn roll_back(&mut self) -> Result<(), Trouble> {
+    async fn roll_back(&mut self) -> Result<(), StatementError> {
         self.open.clear();
         Ok(())
     }
 }
 
-async fn ask(rows: &mut Rows, request: Value) -> Result<Value, Unserved> {
+async fn execute_request(rows: &mut Rows, request: Value) -> Result<Value, RequestFailure> {
     let deadline = Instant::now() + Duration::from_millis(200);
     let body = request.as_object().unwrap().clone();
     match serve(rows, &RequestBody::Other { body, is_read: false }, deadline).await? {
@@ -86,76 +86,79 @@ async fn ask(rows: &mut Rows, request: Value) -> Result<Value, Unserved> {
 }
 
 #[tokio::test]
-async fn transactions_see_what_they_and_those_before_them_wrote() {
+async fn transactions_read_their_own_and_earlier_writes() {
     let mut rows = Rows::default();
     let request = json!({"type": "txn", "read_mode": "serializable", "txn": [["append", 1, 7], ["r", 1, null], ["r", 2, null]]});
-    let answer = ask(&mut rows, request).await.unwrap();
+    let response = execute_request(&mut rows, request).await.unwrap();
     assert_eq!(
-        answer["txn"],
+        response["txn"],
         json!([["append", 1, 7], ["r", 1, [7]], ["r", 2, null]])
     );
     let transfer = json!({"type": "transfer", "from": "0", "to": "1", "amount": 3});
-    assert_eq!(ask(&mut rows, transfer).await.unwrap()["type"], "transfer_ok");
+    assert_eq!(
+        execute_request(&mut rows, transfer).await.unwrap()["type"],
+        "transfer_ok"
+    );
     let read = json!({"type": "read", "workload": "bank", "accounts": [0, 1]});
     assert_eq!(
-        ask(&mut rows, read).await.unwrap()["value"],
+        execute_request(&mut rows, read).await.unwrap()["value"],
         json!({"0": -3, "1": 3})
     );
     assert_eq!(rows.levels[0], "serializable");
 }
 
 #[tokio::test]
-async fn only_an_unclear_end_of_a_commit_leaves_an_op_in_doubt() {
+async fn only_an_unknown_commit_outcome_is_indeterminate() {
     let request = || json!({"type": "txn", "txn": [["append", 1, 7]]});
     let text = || "told".to_owned();
-    for (trouble, is_definite) in [
-        (Trouble::Conflict(text()), true),
-        (Trouble::Refused(text()), false),
-        (Trouble::Lost(text()), false),
+    for (error, is_definite) in [
+        (StatementError::Conflict(text()), true),
+        (StatementError::Refused(text()), false),
+        (StatementError::NoResponse(text()), false),
     ] {
         let mut at_commit = Rows {
-            commit: Some(trouble.clone()),
+            commit: Some(error.clone()),
             ..Rows::default()
         };
-        let unserved = ask(&mut at_commit, request()).await.unwrap_err();
+        let failure = execute_request(&mut at_commit, request()).await.unwrap_err();
         assert_eq!(
-            (unserved.code.is_definite(), unserved.is_open),
+            (failure.code.is_definite(), failure.is_open),
             (is_definite, !is_definite)
         );
         let mut before = Rows {
-            write: Some(trouble),
+            write: Some(error),
             ..Rows::default()
         };
-        let unserved = ask(&mut before, request()).await.unwrap_err();
+        let failure = execute_request(&mut before, request()).await.unwrap_err();
         assert!(
-            unserved.code.is_definite() && !unserved.is_open,
-            "nothing was committed: {unserved:?}"
+            failure.code.is_definite() && !failure.is_open,
+            "nothing was committed: {failure:?}"
         );
     }
 }
 
 #[tokio::test]
-async fn a_transaction_without_an_answer_stays_open_and_is_never_committed() {
+async fn a_transaction_without_a_response_stays_open_and_is_never_committed() {
     let mut rows = Rows {
         is_silent: true,
         ..Rows::default()
     };
     let request = json!({"type": "txn", "txn": [["append", 1, 7], ["r", 1, null]]});
-    let unserved = ask(&mut rows, request).await.unwrap_err();
-    assert!(unserved.code.is_definite() && unserved.is_open, "{unserved:?}");
+    let failure = execute_request(&mut rows, request).await.unwrap_err();
+    assert!(failure.code.is_definite() && failure.is_open, "{failure:?}");
     assert!(rows.held.is_empty());
 }
 
 #[tokio::test]
-async fn what_nobody_wrote_is_told_as_it_came() {
+async fn an_invalid_stored_value_is_reported_verbatim() {
     let mut rows = Rows::default();
     rows.held.insert("Key-1".to_owned(), "7,x,".to_owned());
-    let unserved = ask(&mut rows, json!({"type": "txn", "txn": [["r", 1, null]]}))
+    let failure = execute_request(&mut rows, json!({"type": "txn", "txn": [["r", 1, null]]}))
         .await
         .unwrap_err();
     assert!(
-        unserved.code == MALFORMED && unserved.text.contains("7,x,"),
-        "{unserved:?}"
+        failure.code == MALFORMED && failure.text.contains("7,x,"),
+        "{failure:?}"
     );
 }
 
@@ -168,10 +171,10 @@ async fn a_transaction_that_waits_too_long_for_the_commit_lock_fails_definitely(
     };
     let request = || json!({"type": "txn", "txn": [["append", 1, 7]]});
     let guard = lock.lock().await;
-    let unserved = ask(&mut rows, request()).await.unwrap_err();
-    assert!(unserved.code.is_definite() && unserved.is_open && rows.held.is_empty());
+    let failure = execute_request(&mut rows, request()).await.unwrap_err();
+    assert!(failure.code.is_definite() && failure.is_open && rows.held.is_empty());
     drop(guard);
-    ask(&mut rows, request()).await.unwrap();
+    execute_request(&mut rows, request()).await.unwrap();
     assert!(!rows.held.is_empty() && lock.try_lock().is_ok());
 }
 

@@ -67,9 +67,9 @@ impl HttpStore {
                 (200, String::new())
             }
             ("DELETE", _) => list.pop_front().map_or(missing, |first| (200, first.to_string())),
-            _ if header("if-match").is_some_and(|wanted| Some(wanted) != etag.as_deref())
+            _ if header("if-match").is_some_and(|expected| Some(expected) != etag.as_deref())
                 || header("if-none-match").is_some() && content.is_some()
-                || header("if-value").is_some_and(|wanted| Some(wanted) != content.as_deref()) =>
+                || header("if-value").is_some_and(|expected| Some(expected) != content.as_deref()) =>
             {
                 (412, String::new())
             }
