@@ -14,10 +14,10 @@ use splitbrain_service::objects::{Object, Refused, Step};
 use splitbrain_service::wire::{Era, ErrorCode, Reply, ReplyBody, Served};
 use splitbrain_service::{Answer, Command, Leases, Query};
 
-use super::crew::{Crew, Member};
-use super::recording::{Drawn, Recording, Times, Turn};
-use super::scene::{Ask, Scene};
-use super::workbench::Workbench;
+use super::pool::{ClientPool, Member};
+use super::recording::{GeneratedOps, Invocation, Recording, Times};
+use super::scenario::{Scenario, ScriptedRequest};
+use super::workbench::ClientConfig;
 use crate::history::{Buffer, Event, Response};
 use crate::load::response::{interpret, perform};
 use crate::workload::ops::{Effect, Op, OpGenerator};
@@ -31,32 +31,35 @@ const MARGIN_US: u64 = 1_000_000;
 /// Where ops come from.
 enum Source {
     /// They are generated.
-    Drawn,
+    Generated,
     /// They are written down.
-    Written { turns: Arc<[Turn]>, persists: bool },
+    Scripted {
+        invocations: Arc<[Invocation]>,
+        persists: bool,
+    },
 }
 
 /// What a client is about.
 #[derive(Default)]
-struct Asker {
+struct ClientState {
     /// Who it is to the generator.
     thread: usize,
     /// What is written down for it.
-    asks: Vec<Ask>,
+    requests: Vec<ScriptedRequest>,
     /// Where it ends in the way of the workload, if it does.
-    ends: Option<Placement>,
+    final_place: Option<Placement>,
     waiting: Option<(Op, Option<Form>)>,
     /// The highest version that it has seen.
     last_seen: u64,
     /// An op of its own, and when that acts.
-    acting: Option<(Op, u64)>,
+    local_op: Option<(Op, u64)>,
     /// How often it was answered after everything had healed.
-    answers: u32,
+    responses_after_healing: u32,
     was_refused: bool,
     /// Whether it waits for the others to have what they need, and then for the end.
-    rests: bool,
+    is_idle: bool,
     /// What the last of its last ops completed with.
-    before: Option<Value>,
+    last_value: Option<Value>,
     is_done: bool,
 }
 
@@ -65,11 +68,11 @@ pub(super) struct SimClients<M> {
     source: Source,
     generator: Box<dyn OpGenerator>,
     modes: Vec<M>,
-    crew: Crew,
-    askers: Vec<Asker>,
+    pool: ClientPool,
+    states: Vec<ClientState>,
     times: Times,
     /// How long what was written may take to reach every node.
-    spreads_us: u64,
+    convergence_us: u64,
     now_us: u64,
     /// When the last ops begin. Unknown until every client has what it needs.
     end_us: Option<u64>,
@@ -79,8 +82,8 @@ pub(super) struct SimClients<M> {
     has_sessions: bool,
     header: Header,
     buffer: Buffer,
-    turns: Vec<Turn>,
-    doubt: Option<String>,
+    invocations: Vec<Invocation>,
+    inconclusive: Option<String>,
     /// The tokens that held the locks when somebody was refused them, with their leases, and what ends these.
     held: BTreeMap<String, (i64, u64)>,
     leases: Leases,
@@ -88,99 +91,107 @@ pub(super) struct SimClients<M> {
 
 impl<M> SimClients<M> {
     /// Clients that ask what the workload generates.
-    pub(super) fn new(workbench: &Workbench, modes: Vec<M>, seed: u64, times: Times) -> Self {
-        let crew = Crew::drawn(workbench);
-        let asker = |(thread, member): (usize, &Member)| Asker {
+    pub(super) fn new(client_config: &ClientConfig, modes: Vec<M>, seed: u64, times: Times) -> Self {
+        let pool = ClientPool::generate(client_config);
+        let state = |(thread, member): (usize, &Member)| ClientState {
             thread,
-            ends: Some(member.place),
-            ..Asker::default()
+            final_place: Some(member.place),
+            ..ClientState::default()
         };
-        let askers = crew.members.iter().enumerate().map(asker).collect();
-        let generator = workbench.workload.generator(&workbench.mix, seed);
-        let nodes = workbench.nodes + workbench.observers;
+        let states = pool.members.iter().enumerate().map(state).collect();
+        let generator = client_config.workload.generator(&client_config.mix, seed);
+        let nodes = client_config.nodes + client_config.observers;
         Self::with(
-            (Source::Drawn, generator),
-            (crew, askers),
+            (Source::Generated, generator),
+            (pool, states),
             nodes,
-            workbench,
+            client_config,
             modes,
             times,
         )
     }
 
-    /// Clients that ask what a scene has kept of what was `drawn`.
+    /// Clients that ask what a scene has kept of what was `generated`.
     pub(super) fn of(
-        (scene, drawn): (&Scene, &Drawn),
-        workbench: &Workbench,
+        (scenario, generated): (&Scenario, &GeneratedOps),
+        client_config: &ClientConfig,
         modes: Vec<M>,
         times: Times,
     ) -> Self {
-        let mut generator = workbench.workload.generator(&workbench.mix, drawn.seed);
+        let mut generator = client_config
+            .workload
+            .generator(&client_config.mix, generated.seed);
         // What is new, and what the workload ends with, depends on what was asked for before.
-        let goes_on = scene.persists || scene.asks.iter().any(|ask| ask.ends);
-        for turn in drawn.turns.iter().filter(|turn| goes_on && !turn.is_last) {
-            let _ = generator.next(Thread(turn.thread), turn.place.reader);
+        let needs_generator_state =
+            scenario.persists || scenario.requests.iter().any(|scripted| scripted.ends);
+        for invocation in generated
+            .invocations
+            .iter()
+            .filter(|invocation| needs_generator_state && !invocation.is_last)
+        {
+            let _ = generator.next(Thread(invocation.thread), invocation.place.reader);
         }
-        let clients = scene.asks_by_client();
-        let crew = Crew::at(clients.iter().map(|asks| asks[0].place()).collect());
-        let asker = |asks: Vec<Ask>| {
-            let thread = asks[0].client;
-            let (ends, asks): (Vec<Ask>, Vec<Ask>) = asks.into_iter().partition(|ask| ask.ends);
-            Asker {
+        let clients = scenario.requests_by_client();
+        let pool = ClientPool::at(clients.iter().map(|requests| requests[0].place()).collect());
+        let state = |requests: Vec<ScriptedRequest>| {
+            let thread = requests[0].client;
+            let (finals, requests): (Vec<ScriptedRequest>, Vec<ScriptedRequest>) =
+                requests.into_iter().partition(|scripted| scripted.ends);
+            ClientState {
                 thread,
-                ends: ends.first().map(Ask::place),
-                asks,
-                ..Asker::default()
+                final_place: finals.first().map(ScriptedRequest::place),
+                requests,
+                ..ClientState::default()
             }
         };
-        let askers = clients.into_iter().map(asker).collect();
-        let source = Source::Written {
-            turns: Arc::clone(&drawn.turns),
-            persists: scene.persists,
+        let states = clients.into_iter().map(state).collect();
+        let source = Source::Scripted {
+            invocations: Arc::clone(&generated.invocations),
+            persists: scenario.persists,
         };
-        let nodes = scene.nodes + scene.observers;
+        let nodes = scenario.nodes + scenario.observers;
         let mut clients = Self::with(
             (source, generator),
-            (crew, askers),
+            (pool, states),
             nodes,
-            workbench,
+            client_config,
             modes,
             times,
         );
-        (0..clients.askers.len()).for_each(|thread| clients.settle(thread));
+        (0..clients.states.len()).for_each(|thread| clients.settle(thread));
         clients
     }
 
     fn with(
         (source, generator): (Source, Box<dyn OpGenerator>),
-        (crew, askers): (Crew, Vec<Asker>),
+        (pool, states): (ClientPool, Vec<ClientState>),
         nodes: u16,
-        workbench: &Workbench,
+        client_config: &ClientConfig,
         modes: Vec<M>,
         times: Times,
     ) -> Self {
         let header = Header {
             nodes: (1..=nodes).map(|id| NodeId(id).to_string()).collect(),
-            read_modes: workbench.read_mode_names(),
+            read_modes: client_config.read_mode_names(),
             ..Header::default()
         };
-        let has_last_ops = workbench.workload.ops.is_some();
+        let has_last_ops = client_config.workload.ops.is_some();
         Self {
             source,
             generator,
             modes,
-            crew,
-            askers,
+            pool,
+            states,
             times,
-            spreads_us: workbench.spreads_us(),
+            convergence_us: client_config.convergence_us(),
             now_us: 0,
             end_us: None,
             has_last_ops,
-            has_sessions: workbench.has_sessions && !has_last_ops,
+            has_sessions: client_config.has_sessions && !has_last_ops,
             buffer: Buffer::new(&header),
             header,
-            turns: Vec::new(),
-            doubt: None,
+            invocations: Vec::new(),
+            inconclusive: None,
             held: BTreeMap::new(),
             leases: Leases::default(),
         }
@@ -189,47 +200,47 @@ impl<M> SimClients<M> {
     /// What the clients asked for and heard.
     pub(super) fn into_recording(mut self) -> Recording {
         Recording {
-            turns: self.turns,
+            invocations: self.invocations,
             header: self.header,
             events: self.buffer.take(),
-            doubt: self.doubt,
+            inconclusive: self.inconclusive,
         }
     }
 
     /// What a client asks for next, if anything.
     fn next_op(&mut self, at: usize) -> Option<Op> {
-        let asker = &mut self.askers[at];
-        let thread = Thread(asker.thread);
+        let state = &mut self.states[at];
+        let thread = Thread(state.thread);
         if let Some(end_us) = self.end_us {
-            if self.now_us < end_us || asker.is_done {
+            if self.now_us < end_us || state.is_done {
                 return None;
             }
-            let mut op = self.generator.last(thread, asker.before.as_ref());
-            let is_late = self.now_us + MARGIN_US > self.times.give_up_us && asker.before.is_some();
+            let mut op = self.generator.last(thread, state.last_value.as_ref());
+            let is_late = self.now_us + MARGIN_US > self.times.deadline_us && state.last_value.is_some();
             if op.is_some() && is_late {
                 op = None;
-                let doubt = "the time ran out before the final client operations completed";
-                self.doubt.get_or_insert_with(|| doubt.to_owned());
+                let inconclusive = "the time ran out before the final client operations completed";
+                self.inconclusive.get_or_insert_with(|| inconclusive.to_owned());
             }
-            asker.is_done = op.is_none();
+            state.is_done = op.is_none();
             return op;
         }
-        if asker.rests {
+        if state.is_idle {
             return None;
         }
-        let member = &mut self.crew.members[at];
-        let Source::Written { turns, .. } = &self.source else {
+        let member = &mut self.pool.members[at];
+        let Source::Scripted { invocations, .. } = &self.source else {
             return Some(self.generator.next(thread, member.place.reader));
         };
         // A client that persists repeats its last register operation. Other operations must not write a value twice.
-        let repeated = || asker.asks.last().filter(|ask| ask.drawn.is_none());
-        let Some(ask) = next_ask(&asker.asks, member.ops).or_else(repeated) else {
+        let repeated = || state.requests.last().filter(|scripted| scripted.drawn.is_none());
+        let Some(scripted) = next_request(&state.requests, member.ops).or_else(repeated) else {
             return Some(self.generator.next(thread, false));
         };
-        member.place = ask.place();
-        Some(match ask.drawn {
-            Some(drawn) => self.generator.again(thread, &turns[drawn].op),
-            None => Op::register(ask.request()),
+        member.place = scripted.place();
+        Some(match scripted.drawn {
+            Some(index) => self.generator.again(thread, &invocations[index].op),
+            None => Op::register(scripted.request()),
         })
     }
 
@@ -287,8 +298,8 @@ impl<M> SimClients<M> {
     }
 
     fn record(&mut self, at: usize, op: &Op, response: Option<&Response>) {
-        let time_ns = self.crew.moment(self.now_us);
-        let Member { process, place, .. } = self.crew.members[at];
+        let time_ns = self.pool.timestamp(self.now_us);
+        let Member { process, place, .. } = self.pool.members[at];
         let event = Event {
             process,
             op,
@@ -302,18 +313,18 @@ impl<M> SimClients<M> {
     /// Records how an operation ended, and lets its client go on.
     fn finish(&mut self, at: usize, op: &Op, response: Response) {
         self.record(at, op, Some(&response));
-        let has_moved = self.crew.ended(at, response.outcome);
+        let has_moved = self.pool.complete(at, response.outcome);
         if has_moved && response.outcome != Outcome::Info && op.as_register().is_none() {
             // The response has no version, so the session cannot continue at another node.
-            self.crew.members[at].process.0 += self.crew.members.len() as u64;
+            self.pool.members[at].process.0 += self.pool.members.len() as u64;
         }
-        let asker = &mut self.askers[at];
-        asker.last_seen = asker
+        let state = &mut self.states[at];
+        state.last_seen = state
             .last_seen
             .max(response.answer.version.map_or(0, |version| version.0));
-        asker.was_refused = response.outcome != Outcome::Ok;
+        state.was_refused = response.outcome != Outcome::Ok;
         if let (Ok(value), true) = (response.value, self.end_us.is_some()) {
-            asker.before = Some(value);
+            state.last_value = Some(value);
         }
         self.settle(at);
     }
@@ -323,27 +334,28 @@ impl<M> SimClients<M> {
         if !self.has_last_ops {
             return;
         }
-        let asker = &mut self.askers[at];
-        let was_served = asker.answers >= ANSWERS_AFTER_HEALING;
-        asker.rests |= match self.source {
-            Source::Drawn => was_served,
-            Source::Written { persists, .. } => {
-                next_ask(&asker.asks, self.crew.members[at].ops).is_none() && (was_served || !persists)
+        let state = &mut self.states[at];
+        let was_served = state.responses_after_healing >= ANSWERS_AFTER_HEALING;
+        state.is_idle |= match self.source {
+            Source::Generated => was_served,
+            Source::Scripted { persists, .. } => {
+                next_request(&state.requests, self.pool.members[at].ops).is_none()
+                    && (was_served || !persists)
             }
         };
-        if self.end_us.is_none() && self.askers.iter().all(|asker| asker.rests) {
-            self.end_us = Some(self.now_us.max(self.times.heal_us) + self.spreads_us);
+        if self.end_us.is_none() && self.states.iter().all(|state| state.is_idle) {
+            self.end_us = Some(self.now_us.max(self.times.heal_us) + self.convergence_us);
             self.begin_end();
         }
     }
 
     /// Everybody goes where it ends, and stays there: so every node is asked.
     fn begin_end(&mut self) {
-        let others = self.crew.members.len() as u64;
-        self.crew.moves = false;
-        for (asker, member) in self.askers.iter_mut().zip(&mut self.crew.members) {
-            asker.is_done = asker.ends.is_none();
-            if let Some(place) = asker.ends.filter(|place| place.node != member.place.node) {
+        let others = self.pool.members.len() as u64;
+        self.pool.moves = false;
+        for (state, member) in self.states.iter_mut().zip(&mut self.pool.members) {
+            state.is_done = state.final_place.is_none();
+            if let Some(place) = state.final_place.filter(|place| place.node != member.place.node) {
                 member.place = place;
                 member.process.0 += others;
             }
@@ -352,8 +364,8 @@ impl<M> SimClients<M> {
 }
 
 /// The next request of a client that has completed so many.
-fn next_ask(asks: &[Ask], ops: u64) -> Option<&Ask> {
-    asks.get(usize::try_from(ops).ok()?)
+fn next_request(requests: &[ScriptedRequest], ops: u64) -> Option<&ScriptedRequest> {
+    requests.get(usize::try_from(ops).ok()?)
 }
 
 /// The code that a node sends for a refusal.
@@ -387,35 +399,38 @@ fn register_request<M>(Request { key, action }: Request, mode: M) -> ClientReque
 
 impl<M: Copy> Clients<M> for SimClients<M> {
     fn threads(&self) -> usize {
-        self.askers.len()
+        self.states.len()
     }
 
     fn node(&self, thread: usize, _nodes: usize) -> usize {
-        self.crew.members[thread].place.node
+        self.pool.members[thread].place.node
     }
 
     fn last_seen(&self, thread: usize) -> Option<Version> {
         self.has_sessions
-            .then_some(Version(self.askers[thread].last_seen))
+            .then_some(Version(self.states[thread].last_seen))
     }
 
     fn next(&self, thread: usize) -> Next {
-        let asker = &self.askers[thread];
-        if let Some((_, until_us)) = asker.acting {
+        let state = &self.states[thread];
+        if let Some((_, until_us)) = state.local_op {
             return Next::At(until_us);
         }
-        let is_asking = self.end_us.is_none() && !asker.rests && !asker.was_refused;
-        if is_asking && self.generator.goes_on(Thread(asker.thread)) {
+        let is_active = self.end_us.is_none() && !state.is_idle && !state.was_refused;
+        if is_active && self.generator.goes_on(Thread(state.thread)) {
             return Next::At(self.now_us);
         }
         match self.end_us {
-            _ if asker.is_done => Next::Never,
+            _ if state.is_done => Next::Never,
             Some(end_us) if self.now_us < end_us => Next::At(end_us),
-            Some(_) if !asker.was_refused => Next::At(self.now_us + LAST_PAUSE_US),
-            None if !asker.rests => {
-                match (next_ask(&asker.asks, self.crew.members[thread].ops), &self.source) {
-                    (Some(ask), _) => Next::At(ask.at_us),
-                    (None, Source::Written { persists: false, .. }) => Next::Never,
+            Some(_) if !state.was_refused => Next::At(self.now_us + LAST_PAUSE_US),
+            None if !state.is_idle => {
+                match (
+                    next_request(&state.requests, self.pool.members[thread].ops),
+                    &self.source,
+                ) {
+                    (Some(scripted), _) => Next::At(scripted.at_us),
+                    (None, Source::Scripted { persists: false, .. }) => Next::Never,
                     (None, _) => Next::AfterAPause,
                 }
             }
@@ -424,13 +439,13 @@ impl<M: Copy> Clients<M> for SimClients<M> {
     }
 
     /// Before the end, who rests has all that it needs, though the run is not over.
-    fn is_served(&self, thread: usize, answers_after_healing: u32) -> bool {
-        let asker = &self.askers[thread];
+    fn is_served(&self, thread: usize, responses_after_healing: u32) -> bool {
+        let state = &self.states[thread];
         match (self.end_us, &self.source) {
-            (Some(_), _) => asker.is_done,
-            (None, _) if self.has_last_ops => asker.rests,
-            (None, Source::Written { persists: false, .. }) => self.next(thread) == Next::Never,
-            (None, _) => answers_after_healing >= ANSWERS_AFTER_HEALING,
+            (Some(_), _) => state.is_done,
+            (None, _) if self.has_last_ops => state.is_idle,
+            (None, Source::Scripted { persists: false, .. }) => self.next(thread) == Next::Never,
+            (None, _) => responses_after_healing >= ANSWERS_AFTER_HEALING,
         }
     }
 
@@ -443,19 +458,19 @@ impl<M: Copy> Clients<M> for SimClients<M> {
 
     fn invoke(&mut self, thread: usize, now_us: u64) -> Option<ClientRequest<M>> {
         self.now_us = now_us;
-        if let Some((op, _)) = self.askers[thread].acting.take() {
-            let response = perform(&mut *self.generator, Thread(self.askers[thread].thread), &op);
+        if let Some((op, _)) = self.states[thread].local_op.take() {
+            let response = perform(&mut *self.generator, Thread(self.states[thread].thread), &op);
             self.finish(thread, &op, response);
             return None;
         }
         let op = self.next_op(thread)?;
-        let place = self.crew.members[thread].place;
+        let place = self.pool.members[thread].place;
         self.record(thread, &op, None);
         if let Some(request) = op.as_register() {
-            self.askers[thread].waiting = Some((op, None));
+            self.states[thread].waiting = Some((op, None));
             return Some(register_request(request, self.modes[place.read_mode]));
         }
-        self.turns.push(Turn {
+        self.invocations.push(Invocation {
             at_us: now_us,
             thread,
             place,
@@ -464,8 +479,8 @@ impl<M: Copy> Clients<M> for SimClients<M> {
         });
         let Some(request) = &op.request else {
             // It is the client's own affair.
-            let takes_us = self.generator.takes(&op).as_micros() as u64;
-            self.askers[thread].acting = Some((op, now_us + takes_us));
+            let duration_us = self.generator.takes(&op).as_micros() as u64;
+            self.states[thread].local_op = Some((op, now_us + duration_us));
             return None;
         };
         let Ok(Asked { mut steps, form }) = asked(request) else {
@@ -478,16 +493,16 @@ impl<M: Copy> Clients<M> for SimClients<M> {
                 answer: Default::default(),
                 value: Err(problem.clone()),
             };
-            self.doubt.get_or_insert(problem);
-            self.askers[thread].rests = true;
-            self.askers[thread].ends = None;
-            self.askers[thread].is_done = self.end_us.is_some();
+            self.inconclusive.get_or_insert(problem);
+            self.states[thread].is_idle = true;
+            self.states[thread].final_place = None;
+            self.states[thread].is_done = self.end_us.is_some();
             self.finish(thread, &op, response);
             return None;
         };
         let holder = |lock: &Object| self.held.get(&lock.key).copied();
         self.leases.complete(&mut steps, holder, Time(now_us));
-        self.askers[thread].waiting = Some((op, Some(form)));
+        self.states[thread].waiting = Some((op, Some(form)));
         Some(match steps.iter().all(Step::is_read) {
             true => ClientRequest::Read {
                 mode: self.modes[place.read_mode],
@@ -498,18 +513,18 @@ impl<M: Copy> Clients<M> for SimClients<M> {
     }
 
     fn complete(&mut self, thread: usize, now_us: u64, outcome: ClientOutcome) {
-        let Some((op, form)) = self.askers[thread].waiting.take() else {
+        let Some((op, form)) = self.states[thread].waiting.take() else {
             return;
         };
         self.now_us = now_us;
-        let is_answer = matches!(outcome, ClientOutcome::Result { .. });
-        self.askers[thread].answers += u32::from(is_answer && now_us >= self.times.heal_us);
+        let is_response = matches!(outcome, ClientOutcome::Result { .. });
+        self.states[thread].responses_after_healing += u32::from(is_response && now_us >= self.times.heal_us);
         let completion = self.completion(&op, form.as_ref(), outcome);
-        let invoked = (Thread(self.askers[thread].thread), &op);
+        let invoked = (Thread(self.states[thread].thread), &op);
         let (response, malformed) =
             interpret(&mut *self.generator, invoked, completion, self.header.nodes.len());
         if let Some(problem) = malformed {
-            self.doubt
+            self.inconclusive
                 .get_or_insert_with(|| format!("the response to `{}` {problem}", op.f));
         }
         self.finish(thread, &op, response);

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     /// The part that is found, and how many were tried.
-    fn found(count: usize, mut fails: impl FnMut(&[usize]) -> bool) -> (Vec<usize>, usize) {
+    fn minimize(count: usize, mut fails: impl FnMut(&[usize]) -> bool) -> (Vec<usize>, usize) {
         let mut tried = 0;
         let Ok(left) = ddmin(count, |part| {
             tried += 1;
@@ -86,15 +86,15 @@ mod tests {
     }
 
     #[test]
-    fn what_fails_without_anything_needs_nothing() {
-        assert_eq!(found(5, |_| true), (vec![], 1));
-        assert_eq!(found(0, |_| panic!("there is nothing to try")), (vec![], 0));
+    fn a_failing_empty_input_is_the_result() {
+        assert_eq!(minimize(5, |_| true), (vec![], 1));
+        assert_eq!(minimize(0, |_| panic!("there is nothing to try")), (vec![], 0));
         // A whole of one element that is needed.
-        assert_eq!(found(1, |part| part == [0]).0, [0]);
+        assert_eq!(minimize(1, |part| part == [0]).0, [0]);
     }
 
     #[test]
-    fn an_error_of_the_oracle_ends_it_at_once() {
+    fn an_oracle_error_ends_the_search() {
         let mut tried = 0;
         let result = ddmin(8, |_| {
             tried += 1;
@@ -106,25 +106,25 @@ mod tests {
     proptest! {
         /// Where more never hurts, all that is needed is found, and nothing else.
         #[test]
-        fn of_a_monotone_oracle_exactly_what_is_needed_is_left(
+        fn a_monotone_oracle_leaves_exactly_the_needed_elements(
             count in 1_usize..20,
             needed in prop::collection::btree_set(0_usize..20, 0..6),
         ) {
             let needed: BTreeSet<usize> = needed.into_iter().filter(|at| *at < count).collect();
-            let (left, tried) = found(count, |part| needed.iter().all(|at| part.contains(at)));
+            let (left, tried) = minimize(count, |part| needed.iter().all(|at| part.contains(at)));
             prop_assert_eq!(left, needed.into_iter().collect::<Vec<_>>());
             prop_assert!(tried <= count * count + 3 * count + 1);
         }
 
         /// Whatever else the oracle says, what is left fails, and does not without any one of its elements.
         #[test]
-        fn what_is_left_of_any_oracle_fails_and_is_minimal(count in 1_usize..10, answers in any::<[u64; 16]>()) {
-            let whole: Vec<usize> = (0..count).collect();
+        fn the_result_fails_and_is_1_minimal_for_any_oracle(count in 1_usize..10, oracle in any::<[u64; 16]>()) {
+            let original: Vec<usize> = (0..count).collect();
             let fails = |part: &[usize]| {
                 let bits = part.iter().fold(0_usize, |bits, at| bits | 1 << at);
-                part == whole || answers[bits / 64 % 16] >> (bits % 64) & 1 == 1
+                part == original || oracle[bits / 64 % 16] >> (bits % 64) & 1 == 1
             };
-            let (left, _) = found(count, fails);
+            let (left, _) = minimize(count, fails);
             prop_assert!(fails(&left));
             for at in &left {
                 let less: Vec<usize> = left.iter().copied().filter(|other| other != at).collect();

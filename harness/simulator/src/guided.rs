@@ -1,7 +1,7 @@
 //! Which seeds a guided simulation runs.
 //!
 //! A seed draws a cluster, its settings, a network and faults, and to draw them costs next to nothing beside the run. Most of what is
-//! drawn makes a dull run. A guided simulation learns which features go with rare sights (`consensus::sim::sights`), draws several seeds,
+//! drawn makes a dull run. A guided simulation learns which features go with rare sights (`consensus::sim::coverage`), draws several seeds,
 //! and runs the one that promises most. What it has seen often is no longer rare, so it moves on by itself.
 
 use std::collections::HashMap;
@@ -9,19 +9,19 @@ use std::collections::HashMap;
 use crate::workload::Random;
 
 /// So many seeds are first run as they are given: until then everything looks rare.
-const FIRST_RUNS: u64 = 16;
+const WARM_UP_RUNS: u64 = 16;
 /// One in so many later seeds is run as it is given, so that every feature keeps a chance.
-const UNCHOSEN_ONE_IN: u64 = 10;
+const UNGUIDED_ONE_IN: u64 = 10;
 /// Of how many seeds one is chosen.
 const CANDIDATES: usize = 16;
 /// The usual yield is a moving average over about so many runs.
-const USUAL_OF_RUNS: u64 = 16;
+const AVERAGE_WINDOW: u64 = 16;
 /// Each feature starts with so many imagined runs of usual yield, so that a few real ones cannot sway it.
-const IMAGINED: f64 = 8.0;
+const PRIOR_RUNS: f64 = 8.0;
 
 /// What the runs with one feature have yielded.
 #[derive(Debug, Default)]
-struct Tally {
+struct FeatureYield {
     runs: f64,
     /// By how much more than was usual, in all.
     surplus: f64,
@@ -34,15 +34,15 @@ pub(super) struct Guide {
     /// How many runs have shown each sight.
     seen: HashMap<u64, u64>,
     /// What a run usually yields.
-    usual: f64,
-    features: HashMap<String, Tally>,
+    average: f64,
+    features: HashMap<String, FeatureYield>,
 }
 
 impl Guide {
     /// The seeds of which one is to be run in the place of `seed`.
     pub(super) fn candidates(&self, seed: u64) -> Vec<u64> {
         let mut random = Random::new(seed, "guide");
-        if self.runs < FIRST_RUNS || random.below(UNCHOSEN_ONE_IN) == 0 {
+        if self.runs < WARM_UP_RUNS || random.below(UNGUIDED_ONE_IN) == 0 {
             return vec![seed];
         }
         let others = (1..CANDIDATES).map(|_| random.below(u32::MAX.into()));
@@ -50,27 +50,29 @@ impl Guide {
     }
 
     /// How much more than usual a run with these features is expected to yield.
-    pub(super) fn promise(&self, features: &[String]) -> f64 {
-        let tallies = features.iter().filter_map(|feature| self.features.get(feature));
-        tallies.map(|tally| tally.surplus / (tally.runs + IMAGINED)).sum()
+    pub(super) fn score(&self, features: &[String]) -> f64 {
+        let yields = features.iter().filter_map(|feature| self.features.get(feature));
+        yields
+            .map(|feature_yield| feature_yield.surplus / (feature_yield.runs + PRIOR_RUNS))
+            .sum()
     }
 
     /// Takes into account what a run with these features showed, in so many events.
-    pub(super) fn learn(&mut self, features: Vec<String>, sights: &[u64], events: u64) {
+    pub(super) fn learn(&mut self, features: Vec<String>, coverage: &[u64], events: u64) {
         self.runs += 1;
         let mut rarity = 1.0;
-        for sight in sights {
-            let runs = self.seen.entry(*sight).or_default();
+        for point in coverage {
+            let runs = self.seen.entry(*point).or_default();
             *runs += 1;
             rarity += self.runs as f64 / *runs as f64;
         }
         // Cost counts by its square root: in full, clusters that are down all the time would win.
         let yielded = (rarity / (events.max(1) as f64).sqrt()).ln();
-        self.usual += (yielded - self.usual) / self.runs.min(USUAL_OF_RUNS) as f64;
+        self.average += (yielded - self.average) / self.runs.min(AVERAGE_WINDOW) as f64;
         for feature in features {
-            let tally = self.features.entry(feature).or_default();
-            tally.runs += 1.0;
-            tally.surplus += yielded - self.usual;
+            let feature_yield = self.features.entry(feature).or_default();
+            feature_yield.runs += 1.0;
+            feature_yield.surplus += yielded - self.average;
         }
     }
 }
@@ -84,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn features_promise_most_that_go_with_rare_sights_and_cost_little() {
+    fn features_with_rare_coverage_and_low_cost_score_highest() {
         let mut guide = Guide::default();
         assert_eq!(guide.candidates(7), [7]);
         for round in 0..20 {
@@ -92,9 +94,9 @@ mod tests {
             guide.learn(features("rich"), &[1, 100 + round], 1_000);
             guide.learn(features("slow"), &[1, 200 + round], 10_000);
         }
-        let [dull, slow, rich] = ["dull", "slow", "rich"].map(|name| guide.promise(&features(name)));
+        let [dull, slow, rich] = ["dull", "slow", "rich"].map(|name| guide.score(&features(name)));
         assert!(dull < slow && slow < rich, "{dull} {slow} {rich}");
-        let unchosen = (0..200).filter(|seed| guide.candidates(*seed) == [*seed]);
-        assert!((10..30).contains(&unchosen.count()));
+        let unguided = (0..200).filter(|seed| guide.candidates(*seed) == [*seed]);
+        assert!((10..30).contains(&unguided.count()));
     }
 }

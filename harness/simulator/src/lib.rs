@@ -2,19 +2,19 @@
 //! time, seed by seed.
 
 mod clients;
-mod crew;
 pub mod ddmin;
 mod guided;
 mod minimise;
 mod options;
+mod pool;
 mod protocols;
 mod recording;
 mod reduce;
 mod report;
-mod scene;
+mod scenario;
 mod seeds;
 mod services;
-mod story;
+mod timeline;
 mod verdict;
 mod workbench;
 
@@ -56,8 +56,8 @@ pub fn simulate(options: &SimulateOptions) -> Result<Exit> {
     let minimised = caught.and_then(|caught| {
         let minimised = minimise::minimise(&campaign, caught, &options.store);
         // What was found is told all the same.
-        let tell = |failure: &Failure| output::note(&format!("error: {failure}"));
-        minimised.inspect_err(tell).ok()
+        let report_error = |failure: &Failure| output::note(&format!("error: {failure}"));
+        minimised.inspect_err(report_error).ok()
     });
     let text = match &minimised {
         _ if options.json => report::json(

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use super::options::SimulateOptions;
 use super::reduce::{Reduced, reduce};
 use super::report::{anomaly, what};
-use super::scene::{Scene, Stage};
-use super::seeds::{Campaign, Caught, note_panics};
-use super::story::story;
+use super::scenario::{Replayer, Scenario};
+use super::seeds::{Campaign, Caught, record_panics};
+use super::timeline::timeline;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output::{self, Table};
@@ -18,8 +18,8 @@ use crate::rerun::quoted;
 use crate::store::RunFolder;
 
 /// The folder of minimised runs in the store.
-const FOLDER: &str = "simulated";
-const HEAD: &str = "# A simulated run: its faults and client requests. `splitbrain simulate --replay FILE` replays it, and --trace prints every
+const DIRECTORY: &str = "simulated";
+const HEADER: &str = "# A simulated run: its faults and client requests. `splitbrain simulate --replay FILE` replays it, and --trace prints every
 # event. Times are microseconds of virtual time. Anything not specified here is generated from the seed.
 
 ";
@@ -28,9 +28,9 @@ const HEAD: &str = "# A simulated run: its faults and client requests. `splitbra
 pub(super) struct Minimised {
     seed: u64,
     subject: String,
-    before: Scene,
+    before: Scenario,
     after: Reduced,
-    story: String,
+    timeline: String,
     file: PathBuf,
 }
 
@@ -41,32 +41,32 @@ pub(super) struct Minimised {
 pub(super) fn minimise(campaign: &Campaign, caught: &Caught, store: &Path) -> Result<Minimised> {
     let seed = caught.seed;
     // First of all: to make it smaller takes a while.
-    let folder = store.join(FOLDER);
-    fs::create_dir_all(&folder).map_err(|error| Failure::not_writable(&folder, &error))?;
-    let (subject, again) = (campaign.subject(), campaign.replay_command(seed));
+    let directory = store.join(DIRECTORY);
+    fs::create_dir_all(&directory).map_err(|error| Failure::not_writable(&directory, &error))?;
+    let (subject, command) = (campaign.subject(), campaign.replay_command(seed));
     output::note(&format!("{subject}, seed {seed}: {}", what(&caught.failure)));
-    output::note(&format!("to reproduce: {again}; shrinking"));
-    let file = folder.join(format!("{}-{seed}.toml", subject.replace('/', "-")));
-    let keep = |scene: &Scene| {
-        let text = toml::to_string(scene).expect("a scene is plain data");
-        RunFolder::write(&file, (HEAD.to_owned() + &text).as_bytes())
+    output::note(&format!("to reproduce: {command}; shrinking"));
+    let file = directory.join(format!("{}-{seed}.toml", subject.replace('/', "-")));
+    let save = |scenario: &Scenario| {
+        let text = toml::to_string(scenario).expect("a scene is plain data");
+        RunFolder::write(&file, (HEADER.to_owned() + &text).as_bytes())
     };
-    let (stage, before, _) = Stage::of(campaign, seed);
+    let (replayer, before, _) = Replayer::of(campaign, seed);
     // Who interrupts it has what was found until then. What can't be written is told in the end.
-    let after = reduce(&stage, before.clone(), &caught.failure, seed, &|best| {
-        let _ = keep(best);
+    let after = reduce(&replayer, before.clone(), &caught.failure, seed, &|best| {
+        let _ = save(best);
     });
     let after = after.ok_or_else(|| {
         Failure::host(format!(
-            "seed {seed} did not fail when replayed event by event; inspect it with `{again}`"
+            "seed {seed} did not fail when replayed event by event; inspect it with `{command}`"
         ))
     })?;
-    keep(&after.scene)?;
+    save(&after.scenario)?;
     Ok(Minimised {
         seed,
         subject,
         before,
-        story: story(&stage, &after.scene, &after.played, output::width()),
+        timeline: timeline(&replayer, &after.scenario, &after.run_result, output::width()),
         after,
         file,
     })
@@ -75,7 +75,7 @@ pub(super) fn minimise(campaign: &Campaign, caught: &Caught, store: &Path) -> Re
 impl Minimised {
     pub(super) fn text(&self, width: usize) -> String {
         let mut table = Table::new().text("").number("was").number("is");
-        for ((name, was), (_, is)) in sizes(&self.before).into_iter().zip(sizes(&self.after.scene)) {
+        for ((name, was), (_, is)) in sizes(&self.before).into_iter().zip(sizes(&self.after.scenario)) {
             table.row(vec![name.to_owned(), was.to_string(), is.to_string()]);
         }
         let end = match self.after.is_minimal {
@@ -86,7 +86,7 @@ impl Minimised {
             "{}, seed {}: {}\n{}\n{end}\n\nagain   {}\n",
             self.subject,
             self.seed,
-            self.story,
+            self.timeline,
             table.render(width),
             self.command(),
         )
@@ -106,22 +106,22 @@ impl Minimised {
             "replay": self.command(),
             "minimal": self.after.is_minimal,
             "was": size_json(&self.before),
-            "is": size_json(&self.after.scene),
+            "is": size_json(&self.after.scenario),
         })
     }
 }
 
-fn sizes(scene: &Scene) -> [(&'static str, usize); 4] {
+fn sizes(scenario: &Scenario) -> [(&'static str, usize); 4] {
     [
-        ("faults", scene.faults.len()),
-        ("ops", scene.asks.len()),
-        ("clients", scene.clients().len()),
-        ("nodes", usize::from(scene.nodes + scene.observers)),
+        ("faults", scenario.faults.len()),
+        ("ops", scenario.requests.len()),
+        ("clients", scenario.clients().len()),
+        ("nodes", usize::from(scenario.nodes + scenario.observers)),
     ]
 }
 
-fn size_json(scene: &Scene) -> Value {
-    sizes(scene)
+fn size_json(scenario: &Scenario) -> Value {
+    sizes(scenario)
         .into_iter()
         .map(|(name, size)| (name.to_owned(), json!(size)))
         .collect()
@@ -134,19 +134,20 @@ fn size_json(scene: &Scene) -> Value {
 pub(super) fn replay(file: &Path, options: &SimulateOptions) -> Result<Exit> {
     let fail = |problem: String| Failure::Input(format!("{}: {problem}", file.display()));
     let text = fs::read_to_string(file).map_err(|error| fail(error.to_string()))?;
-    let scene: Scene = toml::from_str(&text).map_err(|error| fail(error.to_string()))?;
+    let scenario: Scenario = toml::from_str(&text).map_err(|error| fail(error.to_string()))?;
     // `splitbrain simulate …`: only the options stay.
-    let words = scene.seed_of.split_whitespace().skip(2);
-    let drawn = SimulateOptions::parse(words).map_err(|error| fail(format!("seed_of: {error}")))?;
-    let mut campaign = drawn.campaign()?;
-    let seed = drawn.seeds.0.start;
-    note_panics();
+    let words = scenario.seed_of.split_whitespace().skip(2);
+    let original_options =
+        SimulateOptions::parse(words).map_err(|error| fail(format!("seed_of: {error}")))?;
+    let mut campaign = original_options.campaign()?;
+    let seed = original_options.seeds.0.start;
+    record_panics();
     campaign.config.trace = options.trace;
-    let stage = Stage::of(&campaign, seed).0;
-    stage.check(&scene).map_err(fail)?;
-    let played = stage.play(&scene);
-    output::print(played.outcome.trace.as_deref().unwrap_or_default());
-    let failure = played.failure.as_ref();
+    let replayer = Replayer::of(&campaign, seed).0;
+    replayer.check(&scenario).map_err(fail)?;
+    let run_result = replayer.replay(&scenario);
+    output::print(run_result.outcome.trace.as_deref().unwrap_or_default());
+    let failure = run_result.failure.as_ref();
     let (verdict, exit) = match failure {
         Ok(Some(_)) => ("violation", Exit::Violation),
         Ok(None) => ("pass", Exit::Pass),
@@ -159,14 +160,14 @@ pub(super) fn replay(file: &Path, options: &SimulateOptions) -> Result<Exit> {
                 "verdict": verdict,
                 "anomaly": failure.map(anomaly),
                 "what": failure.map(what),
-                "is": size_json(&scene),
+                "is": size_json(&scenario),
             });
             format!("{object}\n")
         }
         false => format!(
             "{}, seed {seed}: {}",
             campaign.subject(),
-            story(&stage, &scene, &played, output::width())
+            timeline(&replayer, &scenario, &run_result, output::width())
         ),
     });
     Ok(exit)

@@ -12,10 +12,10 @@ use splitbrain_zab::Zab;
 use splitbrain_znodes::Znodes;
 
 use super::clients::SimClients;
-use super::recording::{Drawn, Recording, Times};
-use super::scene::Scene;
-use super::services::{KeptIn, Replicated};
-use super::workbench::Workbench;
+use super::recording::{GeneratedOps, Recording, Times};
+use super::scenario::Scenario;
+use super::services::{RegistersIn, Replicated};
+use super::workbench::ClientConfig;
 use crate::failure::Result;
 use crate::names;
 use crate::workload::Random;
@@ -32,19 +32,20 @@ pub struct SimulatedSystem {
     /// Whether other workloads than registers are simulated.
     pub has_objects: bool,
     pub(super) run: RunSeed,
-    pub(super) play: PlayScene,
+    pub(super) replay: ReplayScenario,
     /// Draws settings of the system that make a run of some seconds, with so many ops in each, meet what real ones meet
     /// in minutes.
-    pub(super) draw_options: DrawOptions,
+    pub(super) generate_options: GenerateOptions,
 }
 
-type DrawOptions = fn(&mut Random, u32) -> Vec<(String, String)>;
+type GenerateOptions = fn(&mut Random, u32) -> Vec<(String, String)>;
 
 /// Runs one seed: with the planted bug of that name, for the clients that the workbench describes.
-type RunSeed = fn(u64, &SimConfig, Option<&str>, &Workbench) -> (Outcome, Recording);
+type RunSeed = fn(u64, &SimConfig, Option<&str>, &ClientConfig) -> (Outcome, Recording);
 
 /// Plays a scene of what was drawn by its script, likewise.
-type PlayScene = fn(&Script, (&Scene, &Drawn), &SimConfig, Option<&str>, &Workbench) -> (Outcome, Recording);
+type ReplayScenario =
+    fn(&Script, (&Scenario, &GeneratedOps), &SimConfig, Option<&str>, &ClientConfig) -> (Outcome, Recording);
 
 /// Simulates a system whose nodes replicate `S`.
 struct Simulate<S>(&'static dyn System, PhantomData<S>);
@@ -57,8 +58,8 @@ impl<S: Replicated> ForProtocol for Simulate<S> {
             system: self.0,
             has_objects: S::HAS_OBJECTS,
             run: run_seed::<P, S>,
-            play: play_scene::<P, S>,
-            draw_options: draw_options::<P>,
+            replay: replay_scenario::<P, S>,
+            generate_options: generate_options::<P>,
         }
     }
 }
@@ -68,13 +69,13 @@ fn simulated() -> impl Iterator<Item = SimulatedSystem> {
     systems()
         .iter()
         .filter_map(|system| match system.properties().bundled? {
-            Service::Kv => Some(Simulate::<KeptIn<Kv>>(*system, PhantomData).with::<Raft>()),
-            Service::Znodes => Some(Simulate::<KeptIn<Znodes>>(*system, PhantomData).with::<Zab>()),
+            Service::Kv => Some(Simulate::<RegistersIn<Kv>>(*system, PhantomData).with::<Raft>()),
+            Service::Znodes => Some(Simulate::<RegistersIn<Znodes>>(*system, PhantomData).with::<Zab>()),
             Service::Objects => with_protocol(system.name(), Simulate::<Registers>(*system, PhantomData)),
         })
 }
 
-fn draw_options<P: Hosted>(random: &mut Random, rate: u32) -> Vec<(String, String)> {
+fn generate_options<P: Hosted>(random: &mut Random, rate: u32) -> Vec<(String, String)> {
     let mut pick = |choices: &[u64]| choices[random.below(choices.len() as u64) as usize];
     let options = P::simulated_options(&mut pick, rate, CLOCK_DRIFT_PPM);
     let options = options.into_iter();
@@ -101,28 +102,39 @@ fn run_seed<P: Simulated + Hosted, S: Replicated>(
     seed: u64,
     config: &SimConfig,
     mutant: Option<&str>,
-    workbench: &Workbench,
+    client_config: &ClientConfig,
 ) -> (Outcome, Recording) {
-    let (options, modes, blank) = settings::<P, S>(mutant, workbench);
-    let mut clients = SimClients::new(workbench, modes, seed, Times::of(config.safety_us, config));
-    let outcome = simulate::<P, _, _>(seed, config, options, &blank, &mut clients as &mut dyn Clients<_>);
+    let (options, modes, initial_state) = settings::<P, S>(mutant, client_config);
+    let mut clients = SimClients::new(client_config, modes, seed, Times::of(config.safety_us, config));
+    let outcome = simulate::<P, _, _>(
+        seed,
+        config,
+        options,
+        &initial_state,
+        &mut clients as &mut dyn Clients<_>,
+    );
     (outcome, clients.into_recording())
 }
 
-fn play_scene<P: Simulated + Hosted, S: Replicated>(
+fn replay_scenario<P: Simulated + Hosted, S: Replicated>(
     script: &Script,
-    (scene, drawn): (&Scene, &Drawn),
+    (scenario, generated): (&Scenario, &GeneratedOps),
     config: &SimConfig,
     mutant: Option<&str>,
-    workbench: &Workbench,
+    client_config: &ClientConfig,
 ) -> (Outcome, Recording) {
-    let (options, modes, blank) = settings::<P, S>(mutant, workbench);
-    let mut clients = SimClients::of((scene, drawn), workbench, modes, Times::of(scene.heal_us, config));
+    let (options, modes, initial_state) = settings::<P, S>(mutant, client_config);
+    let mut clients = SimClients::of(
+        (scenario, generated),
+        client_config,
+        modes,
+        Times::of(scenario.heal_us, config),
+    );
     let outcome = play::<P, _, _>(
         script,
         config,
         options,
-        &blank,
+        &initial_state,
         &mut clients as &mut dyn Clients<_>,
     );
     (outcome, clients.into_recording())
@@ -132,13 +144,13 @@ fn play_scene<P: Simulated + Hosted, S: Replicated>(
 /// one of the objects that it replicates.
 fn settings<P: Simulated + Hosted, S: Replicated>(
     mutant: Option<&str>,
-    workbench: &Workbench,
+    client_config: &ClientConfig,
 ) -> (P::Options, Vec<P::ReadMode>, S) {
-    let (blank, of_protocol) = S::blank(mutant, P::APPLIES_IN_ORDER);
-    let options = P::options(of_protocol, &workbench.options)
+    let (initial_state, of_protocol) = S::initial_state(mutant, P::APPLIES_IN_ORDER);
+    let options = P::options(of_protocol, &client_config.options)
         .expect("the options are known, and the mutant was looked up");
-    let modes = workbench.read_modes.iter();
+    let modes = client_config.read_modes.iter();
     let mode = |name| P::read_mode(S::read_mode(name)).expect("a mode that the system lists");
     let modes = modes.map(|mode_info| mode(mode_info.name)).collect();
-    (options, modes, blank)
+    (options, modes, initial_state)
 }

@@ -11,7 +11,7 @@ use crate::workload::ops::Op;
 
 /// An op that somebody asked for.
 #[derive(Clone, Debug)]
-pub(super) struct Turn {
+pub(super) struct Invocation {
     pub(super) at_us: u64,
     pub(super) thread: usize,
     pub(super) place: Placement,
@@ -22,27 +22,27 @@ pub(super) struct Turn {
 
 /// What the clients of a seed asked for, of which a scene leaves some out.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Drawn {
+pub(super) struct GeneratedOps {
     pub(super) seed: u64,
-    pub(super) turns: Arc<[Turn]>,
+    pub(super) invocations: Arc<[Invocation]>,
 }
 
 /// What the clients of a run asked for and heard.
 pub(super) struct Recording {
     /// The operations with JSON values. A scene spells out register operations, but refers to these by number.
-    pub(super) turns: Vec<Turn>,
+    pub(super) invocations: Vec<Invocation>,
     pub(super) header: Header,
     /// The events of registers, and the JSON lines of all other operations.
     pub(super) events: (Vec<Event>, Vec<u8>),
     /// Why it may not show everything, if that is so.
-    pub(super) doubt: Option<String>,
+    pub(super) inconclusive: Option<String>,
 }
 
 /// When a run heals and ends, virtual microseconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Times {
     pub(super) heal_us: u64,
-    pub(super) give_up_us: u64,
+    pub(super) deadline_us: u64,
 }
 
 impl Times {
@@ -50,7 +50,7 @@ impl Times {
     pub(super) fn of(heal_us: u64, config: &SimConfig) -> Self {
         Self {
             heal_us,
-            give_up_us: heal_us + config.liveness_us,
+            deadline_us: heal_us + config.liveness_us,
         }
     }
 }
@@ -58,11 +58,11 @@ impl Times {
 impl Recording {
     /// Where each op was asked for, in their order.
     pub(super) fn places(&self) -> Vec<Place> {
-        let place = |turn: &Turn| {
-            let read_mode = u8::try_from(turn.place.read_mode).ok().map(ReadModeId);
-            let node = u16::try_from(turn.place.node).ok().map(NodeName);
+        let place = |invocation: &Invocation| {
+            let read_mode = u8::try_from(invocation.place.read_mode).ok().map(ReadModeId);
+            let node = u16::try_from(invocation.place.node).ok().map(NodeName);
             (read_mode, node)
         };
-        self.turns.iter().map(place).collect()
+        self.invocations.iter().map(place).collect()
     }
 }

@@ -11,18 +11,18 @@ use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::{Blow, Struck};
 
 use super::report::anomaly;
-use super::scene::{Calm, Scene, Stage};
-use super::seeds::{Played, SeedFailure};
+use super::scenario::{Replayer, Scenario, Simplifications};
+use super::seeds::{RunResult, SeedFailure};
 use crate::ddmin::ddmin;
 
 /// How much virtual time is played of one smaller run, microseconds, with all its delays.
-const TRIED_US: u64 = 60_000_000;
+const CANDIDATE_BUDGET_US: u64 = 60_000_000;
 /// With so many other delays it is tried at most.
-const CHANCES_MAX: u64 = 500;
+const DELAY_SEEDS_MAX: u64 = 500;
 /// How much virtual time may be played in all.
 const BUDGET_US: u64 = 20_000_000_000;
 /// How much of the end of a run is tried alone, microseconds.
-const ENDS_US: [u64; 4] = [200_000, 500_000, 1_000_000, 2_000_000];
+const SUFFIXES_US: [u64; 4] = [200_000, 500_000, 1_000_000, 2_000_000];
 /// So long after the start such an end begins: the cluster has a leader by then.
 const SETTLED_US: u64 = 300_000;
 /// How often all is gone through.
@@ -32,65 +32,65 @@ const MARGIN_US: u64 = 50_000;
 /// No pause between two things, and no fault, is made shorter than this.
 const PAUSE_MIN_US: u64 = 1_000;
 /// Pauses and faults are made shorter where no more things are left than these.
-const MOMENTS_MAX: usize = 40;
+const EVENTS_MAX: usize = 40;
 
 /// Which failures are the one that is looked for.
-enum Sought {
+enum Target {
     /// A bug is planted: any failure that the same run without it does not have.
-    Planted,
+    Mutant,
     /// This one.
-    Alike(String),
+    SameAnomaly(String),
 }
 
 /// Nothing more is tried.
-struct Spent;
+struct BudgetExceeded;
 
 /// A smaller run that still fails.
 pub(super) struct Reduced {
-    pub(super) scene: Scene,
-    pub(super) played: Played,
+    pub(super) scenario: Scenario,
+    pub(super) run_result: RunResult,
     /// Whether nothing that is known to make it smaller is left.
     pub(super) is_minimal: bool,
 }
 
 struct Reducer<'a> {
-    stage: &'a Stage<'a>,
-    sought: Sought,
-    best: Scene,
-    played: Played,
+    replayer: &'a Replayer<'a>,
+    target: Target,
+    best: Scenario,
+    run_result: RunResult,
     left_us: u64,
-    on_better: &'a dyn Fn(&Scene),
+    on_better: &'a dyn Fn(&Scenario),
 }
 
 /// Makes the run of a seed smaller, which failed, and shows each smaller one `on_better`. None if what was written down of it does not
 /// fail again.
 pub(super) fn reduce(
-    stage: &Stage<'_>,
-    scene: Scene,
+    replayer: &Replayer<'_>,
+    scenario: Scenario,
     failure: &SeedFailure,
     seed: u64,
-    on_better: &dyn Fn(&Scene),
+    on_better: &dyn Fn(&Scenario),
 ) -> Option<Reduced> {
-    let mut clean = stage.campaign.clone();
-    let is_planted = clean.mutant.take().is_some();
-    let sought = match is_planted && matches!(clean.run(seed).failure, Ok(None)) {
-        true => Sought::Planted,
-        false => Sought::Alike(name(failure)),
+    let mut clean = replayer.campaign.clone();
+    let has_mutant = clean.mutant.take().is_some();
+    let target = match has_mutant && matches!(clean.run(seed).failure, Ok(None)) {
+        true => Target::Mutant,
+        false => Target::SameAnomaly(name(failure)),
     };
-    let played = shows(stage, &sought, &scene)?;
+    let run_result = reproduces(replayer, &target, &scenario)?;
     let mut reducer = Reducer {
-        stage,
-        sought,
-        best: scene,
-        played,
+        replayer,
+        target,
+        best: scenario,
+        run_result,
         left_us: BUDGET_US,
         on_better,
     };
     on_better(&reducer.best);
     let is_minimal = reducer.reduce().unwrap_or(false);
     Some(Reduced {
-        scene: reducer.best,
-        played: reducer.played,
+        scenario: reducer.best,
+        run_result: reducer.run_result,
         is_minimal,
     })
 }
@@ -104,28 +104,28 @@ fn name(failure: &SeedFailure) -> String {
 }
 
 /// Plays a scene; its run, if it fails as is sought.
-fn shows(stage: &Stage<'_>, sought: &Sought, scene: &Scene) -> Option<Played> {
-    let played = stage.play(scene);
-    let Ok(Some(failure)) = &played.failure else {
+fn reproduces(replayer: &Replayer<'_>, target: &Target, scenario: &Scenario) -> Option<RunResult> {
+    let run_result = replayer.replay(scenario);
+    let Ok(Some(failure)) = &run_result.failure else {
         return None;
     };
-    let is_it = match sought {
-        Sought::Planted => matches!(stage.play_with(scene, None).failure, Ok(None)),
-        Sought::Alike(sought) => name(failure) == *sought,
+    let is_target = match target {
+        Target::Mutant => matches!(replayer.replay_with(scenario, None).failure, Ok(None)),
+        Target::SameAnomaly(target) => name(failure) == *target,
     };
-    is_it.then_some(played)
+    is_target.then_some(run_result)
 }
 
 impl Reducer<'_> {
     /// Leaves out what can be, until nothing can; whether that is so.
-    fn reduce(&mut self) -> Result<bool, Spent> {
+    fn reduce(&mut self) -> Result<bool, BudgetExceeded> {
         for _ in 0..ROUNDS_MAX {
             let before = self.best.clone();
-            self.cut_off()?;
-            self.end()?;
+            self.truncate()?;
+            self.suffix()?;
             // Most runs need few clients, and are played far faster without the others.
             self.clients()?;
-            self.calm()?;
+            self.simplify()?;
             self.faults()?;
             self.ops()?;
             self.nodes()?;
@@ -139,8 +139,8 @@ impl Reducer<'_> {
     }
 
     /// Takes a smaller run if it fails, with the delays of the best or with others.
-    fn fails(&mut self, candidate: &Scene) -> Result<bool, Spent> {
-        let candidate = &Scene {
+    fn fails(&mut self, candidate: &Scenario) -> Result<bool, BudgetExceeded> {
+        let candidate = &Scenario {
             chance: self.best.chance,
             ..candidate.clone()
         };
@@ -148,19 +148,19 @@ impl Reducer<'_> {
             return Ok(true);
         }
         let length_us = candidate.heal_us + MARGIN_US;
-        let chances = (TRIED_US / length_us).clamp(1, CHANCES_MAX);
-        if self.left_us < length_us * (chances + 1) {
-            return Err(Spent);
+        let delay_seeds = (CANDIDATE_BUDGET_US / length_us).clamp(1, DELAY_SEEDS_MAX);
+        if self.left_us < length_us * (delay_seeds + 1) {
+            return Err(BudgetExceeded);
         }
-        let found = match shows(self.stage, &self.sought, candidate) {
-            Some(played) => Some((0, candidate.clone(), played)),
-            None => self.with_other_delays(candidate, chances),
+        let found = match reproduces(self.replayer, &self.target, candidate) {
+            Some(run_result) => Some((0, candidate.clone(), run_result)),
+            None => self.with_other_delays(candidate, delay_seeds),
         };
-        let tried = found.as_ref().map_or(chances, |(number, ..)| *number) + 1;
+        let tried = found.as_ref().map_or(delay_seeds, |(number, ..)| *number) + 1;
         self.left_us -= length_us * tried;
         Ok(match found {
-            Some((_, scene, played)) => {
-                (self.best, self.played) = (scene, played);
+            Some((_, scenario, run_result)) => {
+                (self.best, self.run_result) = (scenario, run_result);
                 (self.on_better)(&self.best);
                 true
             }
@@ -169,9 +169,13 @@ impl Reducer<'_> {
     }
 
     /// Plays it with the delays of the seeds from 1 on; the first with which it fails.
-    fn with_other_delays(&self, candidate: &Scene, chances: u64) -> Option<(u64, Scene, Played)> {
-        let (next, end) = (AtomicU64::new(1), AtomicU64::new(chances + 1));
-        let (stage, sought) = (self.stage, &self.sought);
+    fn with_other_delays(
+        &self,
+        candidate: &Scenario,
+        delay_seeds: u64,
+    ) -> Option<(u64, Scenario, RunResult)> {
+        let (next, end) = (AtomicU64::new(1), AtomicU64::new(delay_seeds + 1));
+        let (replayer, target) = (self.replayer, &self.target);
         let work = || {
             let mut found = None;
             loop {
@@ -179,18 +183,18 @@ impl Reducer<'_> {
                 if found.is_some() || seed >= end.load(Ordering::Relaxed) {
                     return found;
                 }
-                let scene = Scene {
+                let scenario = Scenario {
                     chance: Some(seed),
                     ..candidate.clone()
                 };
-                if let Some(played) = shows(stage, sought, &scene) {
+                if let Some(run_result) = reproduces(replayer, target, &scenario) {
                     // Lower ones are all under way, and the lowest counts: so it does not matter who is faster.
                     end.fetch_min(seed, Ordering::Relaxed);
-                    found = Some((seed, scene, played));
+                    found = Some((seed, scenario, run_result));
                 }
             }
         };
-        let workers = stage.campaign.workers();
+        let workers = replayer.campaign.workers();
         thread::scope(|scope| {
             let workers: Vec<_> = (0..workers).map(|_| scope.spawn(work)).collect();
             let found = workers
@@ -201,30 +205,36 @@ impl Reducer<'_> {
     }
 
     /// Nothing after the failure, and everything heals soon after the rest.
-    fn cut_off(&mut self) -> Result<(), Spent> {
-        let failed_us = match &self.played.failure {
+    fn truncate(&mut self) -> Result<(), BudgetExceeded> {
+        let failed_us = match &self.run_result.failure {
             Ok(Some(SeedFailure::Claim(example))) => {
                 let ends = example.ops.iter().map(|op| op.end_ns.unwrap_or(op.start_ns));
                 ends.max()
-                    .map_or(self.played.outcome.at_us, |end_ns| end_ns.div_ceil(1_000))
+                    .map_or(self.run_result.outcome.at_us, |end_ns| end_ns.div_ceil(1_000))
             }
-            _ => self.played.outcome.at_us,
+            _ => self.run_result.outcome.at_us,
         };
         let mut until = self.best.until(failed_us);
         self.fails(&until)?;
         until = self.best.clone();
         let faults = until.faults.iter().map(|fault| fault.at_us + fault.lasts_us);
         let last_us = faults
-            .chain(until.asks.iter().filter(|ask| !ask.ends).map(|ask| ask.at_us))
+            .chain(
+                until
+                    .requests
+                    .iter()
+                    .filter(|request| !request.ends)
+                    .map(|request| request.at_us),
+            )
             .max()
             .unwrap_or(0);
         for heal_us in [last_us + MARGIN_US, failed_us + MARGIN_US] {
             if heal_us < until.heal_us {
-                let sooner = Scene {
+                let earlier = Scenario {
                     heal_us,
                     ..until.clone()
                 };
-                if self.fails(&sooner)? {
+                if self.fails(&earlier)? {
                     break;
                 }
             }
@@ -233,14 +243,17 @@ impl Reducer<'_> {
     }
 
     /// Only the end, by which a cluster that has just begun may fail as well.
-    fn end(&mut self) -> Result<(), Spent> {
-        let failed_us = self.played.outcome.at_us.min(self.best.heal_us);
-        for end_us in ENDS_US {
+    fn suffix(&mut self) -> Result<(), BudgetExceeded> {
+        let failed_us = self.run_result.outcome.at_us.min(self.best.heal_us);
+        for end_us in SUFFIXES_US {
             let from_us = failed_us.saturating_sub(end_us);
             if from_us <= 2 * SETTLED_US {
                 break;
             }
-            let end = self.best.since(from_us).sooner(from_us, from_us - SETTLED_US);
+            let end = self
+                .best
+                .since(from_us)
+                .shifted_earlier(from_us, from_us - SETTLED_US);
             if self.fails(&end)? {
                 break;
             }
@@ -249,8 +262,8 @@ impl Reducer<'_> {
     }
 
     /// A network, disks and clocks as they should be.
-    fn calm(&mut self) -> Result<(), Spent> {
-        let calm = |network, disks, clocks| Calm {
+    fn simplify(&mut self) -> Result<(), BudgetExceeded> {
+        let calm = |network, disks, clocks| Simplifications {
             network,
             disks,
             clocks,
@@ -268,7 +281,7 @@ impl Reducer<'_> {
                 was.disks || less.disks,
                 was.clocks || less.clocks,
             );
-            let candidate = Scene {
+            let candidate = Scenario {
                 calm,
                 ..self.best.clone()
             };
@@ -278,62 +291,62 @@ impl Reducer<'_> {
     }
 
     /// Fewer faults.
-    fn faults(&mut self) -> Result<(), Spent> {
-        let whole = self.best.clone();
-        ddmin(whole.faults.len(), |places| {
-            let faults = places.iter().map(|at| whole.faults[*at].clone()).collect();
-            self.fails(&Scene {
+    fn faults(&mut self) -> Result<(), BudgetExceeded> {
+        let original = self.best.clone();
+        ddmin(original.faults.len(), |places| {
+            let faults = places.iter().map(|at| original.faults[*at].clone()).collect();
+            self.fails(&Scenario {
                 faults,
-                ..whole.clone()
+                ..original.clone()
             })
         })?;
         Ok(())
     }
 
     /// Fewer clients.
-    fn clients(&mut self) -> Result<(), Spent> {
-        let whole = self.best.clone();
-        let clients: Vec<usize> = whole.clients().into_iter().collect();
+    fn clients(&mut self) -> Result<(), BudgetExceeded> {
+        let original = self.best.clone();
+        let clients: Vec<usize> = original.clients().into_iter().collect();
         ddmin(clients.len(), |places| {
-            let mut less = whole.clone();
-            less.asks
-                .retain(|ask| places.iter().any(|at| clients[*at] == ask.client));
+            let mut less = original.clone();
+            less.requests
+                .retain(|request| places.iter().any(|at| clients[*at] == request.client));
             self.fails(&less)
         })?;
         Ok(())
     }
 
     /// Of what the clients ask only what is needed.
-    fn ops(&mut self) -> Result<(), Spent> {
-        let whole = self.best.clone();
-        ddmin(whole.asks.len(), |places| {
-            let asks = places.iter().map(|at| whole.asks[*at].clone()).collect();
-            self.fails(&Scene {
-                asks,
-                ..whole.clone()
+    fn ops(&mut self) -> Result<(), BudgetExceeded> {
+        let original = self.best.clone();
+        ddmin(original.requests.len(), |places| {
+            let requests = places.iter().map(|at| original.requests[*at].clone()).collect();
+            self.fails(&Scenario {
+                requests,
+                ..original.clone()
             })
         })?;
         Ok(())
     }
 
     /// Fewer nodes: observers one by one, and voters by two, so that their number stays odd.
-    fn nodes(&mut self) -> Result<(), Spent> {
+    fn nodes(&mut self) -> Result<(), BudgetExceeded> {
         // How many liars are borne hangs on how many nodes there are.
-        let is_lie = |fault: &Struck| matches!(fault.blow, Blow::Lie(_));
-        if self.best.faults.iter().any(is_lie) {
+        let is_byzantine = |fault: &Struck| matches!(fault.blow, Blow::Lie(_));
+        if self.best.faults.iter().any(is_byzantine) {
             return Ok(());
         }
         'fewer: loop {
-            let scene = self.best.clone();
-            for observer in (scene.nodes + 1..=scene.nodes + scene.observers).map(NodeId) {
-                if self.fails(&scene.without_node(observer))? {
+            let scenario = self.best.clone();
+            for observer in (scenario.nodes + 1..=scenario.nodes + scenario.observers).map(NodeId) {
+                if self.fails(&scenario.without_node(observer))? {
                     continue 'fewer;
                 }
             }
             // The higher one first: those below it keep their numbers.
-            for higher in (2..=scene.nodes).rev().filter(|_| scene.nodes > 2) {
+            for higher in (2..=scenario.nodes).rev().filter(|_| scenario.nodes > 2) {
                 for lower in (1..higher).rev() {
-                    let less = scene.without_node(NodeId(higher)).without_node(NodeId(lower));
+                    let less = scenario.without_node(NodeId(higher)).without_node(NodeId(lower));
                     if self.fails(&less)? {
                         continue 'fewer;
                     }
@@ -344,17 +357,17 @@ impl Reducer<'_> {
     }
 
     /// Less time in which nothing happens.
-    fn pauses(&mut self) -> Result<(), Spent> {
-        let count = self.best.moments().len();
-        for place in (0..count).filter(|_| count <= MOMENTS_MAX) {
+    fn pauses(&mut self) -> Result<(), BudgetExceeded> {
+        let count = self.best.event_times().len();
+        for place in (0..count).filter(|_| count <= EVENTS_MAX) {
             loop {
-                let moments = self.best.moments();
-                let Some(moment_us) = moments.get(place) else {
+                let event_times = self.best.event_times();
+                let Some(event_us) = event_times.get(place) else {
                     break;
                 };
-                let before_us = place.checked_sub(1).map_or(0, |before| moments[before]);
-                let less_us = (moment_us - before_us) / 2;
-                if less_us < PAUSE_MIN_US || !self.fails(&self.best.sooner(*moment_us, less_us))? {
+                let before_us = place.checked_sub(1).map_or(0, |before| event_times[before]);
+                let less_us = (event_us - before_us) / 2;
+                if less_us < PAUSE_MIN_US || !self.fails(&self.best.shifted_earlier(*event_us, less_us))? {
                     break;
                 }
             }
@@ -363,8 +376,8 @@ impl Reducer<'_> {
     }
 
     /// Each fault as short as may be.
-    fn lengths(&mut self) -> Result<(), Spent> {
-        for place in 0..self.best.faults.len().min(MOMENTS_MAX) {
+    fn lengths(&mut self) -> Result<(), BudgetExceeded> {
+        for place in 0..self.best.faults.len().min(EVENTS_MAX) {
             loop {
                 let mut shorter = self.best.clone();
                 let lasts_us = &mut shorter.faults[place].lasts_us;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use splitbrain_consensus::sim::{Failure, FaultRecord};
 
 use super::options::Seeds;
-use super::seeds::{Campaign, Caught, Finding, SeedFailure, Unjudged, Watcher};
+use super::seeds::{Campaign, Caught, Finding, SeedFailure, UncheckedSeed, Watcher};
 use crate::output::{self, Table};
 
 /// A bar over the seeds, on a terminal.
@@ -48,7 +48,7 @@ impl Drop for Progress {
 #[must_use]
 pub fn anomaly(failure: &SeedFailure) -> String {
     match failure {
-        SeedFailure::Protocol(Failure::Invariant(broken)) => broken.invariant.to_owned(),
+        SeedFailure::Protocol(Failure::Invariant(violation)) => violation.invariant.to_owned(),
         SeedFailure::Protocol(Failure::Stuck(_)) => "no progress".to_owned(),
         SeedFailure::Claim(example) => output::broken(&example.model),
         SeedFailure::Protocol(Failure::Panicked(_)) => "assertion".to_owned(),
@@ -58,7 +58,7 @@ pub fn anomaly(failure: &SeedFailure) -> String {
 /// What was seen, in a sentence.
 pub(super) fn what(failure: &SeedFailure) -> String {
     match failure {
-        SeedFailure::Protocol(Failure::Invariant(broken)) => broken.what.clone(),
+        SeedFailure::Protocol(Failure::Invariant(violation)) => violation.what.clone(),
         SeedFailure::Protocol(Failure::Stuck(what) | Failure::Panicked(what)) => what.clone(),
         SeedFailure::Claim(example) => example.reason.clone(),
     }
@@ -73,7 +73,7 @@ pub(super) fn text(campaign: &Campaign, finding: &Finding, width: usize) -> Stri
     };
     let nodes = match (&finding.caught, campaign.wanted.nodes) {
         (_, Some(nodes)) => nodes.to_string(),
-        (Some(caught), None) if finding.seeds == 1 => campaign.drawn(caught.seed).0.nodes.to_string(),
+        (Some(caught), None) if finding.seeds == 1 => campaign.generate(caught.seed).0.nodes.to_string(),
         _ => sizes(campaign),
     };
     let observers = match campaign.wanted.observers {
@@ -104,19 +104,19 @@ pub(super) fn text(campaign: &Campaign, finding: &Finding, width: usize) -> Stri
         "{:.0} virtual seconds in {:.1} s: {speed:.0} virtual seconds per second per core",
         finding.virtual_seconds, finding.real_seconds
     );
-    if let Some(Unjudged { seed, reason }) = &finding.without_verdict {
+    if let Some(UncheckedSeed { seed, reason }) = &finding.without_verdict {
         let count = finding.undecided;
         let replay = campaign.replay_command(*seed);
-        let said = format!("{count} of the seeds could not be checked, first {seed}: {reason}");
-        let _ = writeln!(text, "{}\nto replay it: {replay}", output::wrap(&said, width));
+        let message = format!("{count} of the seeds could not be checked, first {seed}: {reason}");
+        let _ = writeln!(text, "{}\nto replay it: {replay}", output::wrap(&message, width));
     }
     match &finding.caught {
         None if finding.undecided > 0 => text.push_str("no other seed violated an invariant or a claim\n"),
         None => text.push_str("no invariant was violated, every claim held, and every run made progress\n"),
         Some(caught) => {
-            if let Some(why) = campaign.unpromised(caught.seed) {
-                let why = format!("no guarantee applies: {why}. The result:");
-                let _ = writeln!(text, "{}", output::wrap(&why, width));
+            if let Some(explanation) = campaign.unpromised(caught.seed) {
+                let explanation = format!("no guarantee applies: {explanation}. The result:");
+                let _ = writeln!(text, "{}", output::wrap(&explanation, width));
             }
             let _ = writeln!(text, "{} of {} seeds failed\n", finding.failed, finding.seeds);
             text.push_str(&failure_text(campaign, caught, width));

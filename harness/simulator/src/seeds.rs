@@ -13,10 +13,10 @@ use splitbrain_reports::results::Counterexample;
 
 use super::guided::Guide;
 use super::protocols::{CLOCK_DRIFT_PPM, SimulatedSystem};
+use super::recording::Invocation;
 use super::recording::Recording;
-use super::recording::Turn;
-use super::verdict::{Judgement, Story, check};
-use super::workbench::{RATE_DEFAULT, Wanted, Workbench};
+use super::verdict::{CheckedHistory, Verdict, check};
+use super::workbench::{ClientConfig, RATE_DEFAULT, Wanted};
 use crate::config::unpromised;
 
 thread_local! {
@@ -53,12 +53,12 @@ pub enum SeedFailure {
 }
 
 /// A simulated run that is over.
-pub(super) struct Played {
+pub(super) struct RunResult {
     pub(super) outcome: Outcome,
     pub(super) history: History,
     /// Each op in words, and where it came from, where they are none of registers.
     pub(super) texts: Vec<String>,
-    pub(super) turns: Vec<Turn>,
+    pub(super) invocations: Vec<Invocation>,
     /// How it failed, if it did; or why nobody knows.
     pub(super) failure: Result<Option<SeedFailure>, String>,
 }
@@ -78,7 +78,7 @@ pub struct Caught {
 
 /// A seed on whose history the checker came to no verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unjudged {
+pub struct UncheckedSeed {
     /// The seed.
     pub seed: u64,
     /// Why.
@@ -95,7 +95,7 @@ pub struct Finding {
     /// Seeds on whose history the checker came to no verdict.
     pub undecided: u64,
     /// The lowest of these that was run, and why.
-    pub without_verdict: Option<Unjudged>,
+    pub without_verdict: Option<UncheckedSeed>,
     /// The lowest seed that failed, of those that were run.
     pub caught: Option<Caught>,
     /// Virtual time over all seeds, seconds.
@@ -202,97 +202,110 @@ impl Campaign {
     }
 
     /// Runs one seed.
-    pub(super) fn run(&self, seed: u64) -> Played {
-        let (workbench, config) = self.drawn(seed);
-        self.judged(&workbench, || {
-            (self.system.run)(seed, &config, self.mutant, &workbench)
+    pub(super) fn run(&self, seed: u64) -> RunResult {
+        let (client_config, config) = self.generate(seed);
+        self.run_and_check(&client_config, || {
+            (self.system.run)(seed, &config, self.mutant, &client_config)
         })
     }
 
     /// Runs the most promising of some seeds in the place of this one, and learns from it. Returns which that was.
-    fn run_guided(&self, seed: u64, guide: &Mutex<Guide>) -> (u64, Played) {
+    fn run_guided(&self, seed: u64, guide: &Mutex<Guide>) -> (u64, RunResult) {
         let guide = || guide.lock().expect("no worker panics while it holds the lock");
         let seeds = guide().candidates(seed);
         let candidate = |seed| {
             let features = self.features(seed);
-            (guide().promise(&features), seed, features)
+            (guide().score(&features), seed, features)
         };
         let best = seeds
             .into_iter()
             .map(candidate)
             .max_by(|a, b| a.0.total_cmp(&b.0));
         let (_, seed, features) = best.expect("a seed is its own candidate");
-        let played = self.run(seed);
-        guide().learn(features, &played.outcome.sights, played.outcome.stats.events);
-        (seed, played)
+        let run_result = self.run(seed);
+        guide().learn(
+            features,
+            &run_result.outcome.sights,
+            run_result.outcome.stats.events,
+        );
+        (seed, run_result)
     }
 
     /// What a seed draws, as labels such as `nodes 3`.
     fn features(&self, seed: u64) -> Vec<String> {
-        let (workbench, config) = self.drawn(seed);
-        let mut features = features(seed, &config, workbench.threads);
-        features.push(format!("nodes {}", workbench.nodes));
-        features.push(format!("observers {}", workbench.observers));
-        features.push(format!("patience {}", workbench.op_timeout_us));
-        let options = workbench.options.iter();
+        let (client_config, config) = self.generate(seed);
+        let mut features = features(seed, &config, client_config.threads);
+        features.push(format!("nodes {}", client_config.nodes));
+        features.push(format!("observers {}", client_config.observers));
+        features.push(format!("patience {}", client_config.op_timeout_us));
+        let options = client_config.options.iter();
         features.extend(options.map(|(name, value)| format!("{name} {value}")));
         features
     }
 
     /// What a seed draws of clients and cluster.
-    pub(super) fn drawn(&self, seed: u64) -> (Workbench, SimConfig) {
-        let workbench = Workbench::draw(&self.system, &self.wanted, self.rate, seed);
+    pub(super) fn generate(&self, seed: u64) -> (ClientConfig, SimConfig) {
+        let client_config = ClientConfig::generate(&self.system, &self.wanted, self.rate, seed);
         let config = SimConfig {
-            nodes: workbench.nodes,
-            observers: workbench.observers,
-            traitors: self.traitors(workbench.nodes),
-            op_timeout_us: workbench.op_timeout_us,
-            think_us_max: self.think_us_max(workbench.threads),
-            liveness_us: self.config.liveness_us + workbench.spreads_us(),
+            nodes: client_config.nodes,
+            observers: client_config.observers,
+            traitors: self.traitors(client_config.nodes),
+            op_timeout_us: client_config.op_timeout_us,
+            think_us_max: self.think_us_max(client_config.threads),
+            liveness_us: self.config.liveness_us + client_config.convergence_us(),
             ..self.config.clone()
         };
-        (workbench, config)
+        (client_config, config)
     }
 
     /// How many of so many nodes lie, if any do.
     fn traitors(&self, nodes: u16) -> u16 {
-        let borne = (self.system.system.properties().byzantine_nodes_max)(nodes.into());
-        let usual = u16::try_from(borne).unwrap_or(u16::MAX).max(1);
+        let tolerated = (self.system.system.properties().byzantine_nodes_max)(nodes.into());
+        let usual = u16::try_from(tolerated).unwrap_or(u16::MAX).max(1);
         self.wanted.traitors.unwrap_or(usual)
     }
 
     /// That nothing is promised of the run of a seed, since more nodes lie than the system bears, if so.
     pub(super) fn unpromised(&self, seed: u64) -> Option<String> {
-        let lies = self.config.nemesis.contains(&Nemesis::Traitor);
-        let nodes = self.drawn(seed).0.nodes;
-        lies.then(|| unpromised(self.system.system, self.traitors(nodes).into(), nodes.into()))?
+        let is_byzantine = self.config.nemesis.contains(&Nemesis::Traitor);
+        let nodes = self.generate(seed).0.nodes;
+        is_byzantine.then(|| unpromised(self.system.system, self.traitors(nodes).into(), nodes.into()))?
     }
 
     /// Runs something on this thread, and judges it.
-    pub(super) fn judged(&self, workbench: &Workbench, run: impl FnOnce() -> (Outcome, Recording)) -> Played {
+    pub(super) fn run_and_check(
+        &self,
+        client_config: &ClientConfig,
+        run: impl FnOnce() -> (Outcome, Recording),
+    ) -> RunResult {
         SIMULATES.set(true);
         let (mut outcome, recording) = run();
         SIMULATES.set(false);
         if let (Some(Failure::Panicked(what)), Some(place)) = (&mut outcome.failure, LAST_PANIC.take()) {
             *what = format!("{what} ({place})");
         }
-        let Story {
+        let CheckedHistory {
             history,
             texts,
-            turns,
-            judgement,
-        } = check(recording, workbench, self.wanted.claim, outcome.failure.is_none());
-        let failure = match (&outcome.failure, judgement) {
+            invocations,
+            verdict,
+        } = check(
+            recording,
+            client_config,
+            self.wanted.claim,
+            outcome.failure.is_none(),
+        );
+        let failure = match (&outcome.failure, verdict) {
             (Some(failure), _) => Ok(Some(SeedFailure::Protocol(failure.clone()))),
-            (None, Judgement::Kept) => Ok(None),
-            (None, Judgement::Broken(counterexample)) => Ok(Some(SeedFailure::Claim(counterexample))),
-            (None, Judgement::Unknown(reason)) => Err(reason),
+            (None, Verdict::Valid) => Ok(None),
+            (None, Verdict::Invalid(counterexample)) => Ok(Some(SeedFailure::Claim(counterexample))),
+            (None, Verdict::Unknown(reason)) => Err(reason),
         };
-        Played {
+        RunResult {
             outcome,
             history,
             texts,
-            turns,
+            invocations,
             failure,
         }
     }
@@ -306,7 +319,7 @@ pub fn hunt(campaign: &Campaign, seeds: Range<u64>, watcher: &impl Watcher) -> F
     let finding = Mutex::new(Finding::default());
     let guide = campaign.config.look.then(|| Mutex::new(Guide::default()));
     let workers = campaign.workers();
-    note_panics();
+    record_panics();
     thread::scope(|scope| {
         for _ in 0..workers {
             scope.spawn(|| {
@@ -316,7 +329,7 @@ pub fn hunt(campaign: &Campaign, seeds: Range<u64>, watcher: &impl Watcher) -> F
                         break;
                     };
                     let began = Instant::now();
-                    let (seed, Played { outcome, failure, .. }) = match &guide {
+                    let (seed, RunResult { outcome, failure, .. }) = match &guide {
                         Some(guide) => campaign.run_guided(seed, guide),
                         None => (seed, campaign.run(seed)),
                     };
@@ -339,14 +352,14 @@ pub fn hunt(campaign: &Campaign, seeds: Range<u64>, watcher: &impl Watcher) -> F
 }
 
 /// Has panics of simulations noted, for the finding that each of them becomes, and all others told as ever.
-pub(super) fn note_panics() {
+pub(super) fn record_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        let tell = std::panic::take_hook();
+        let previous_hook = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
             LAST_PANIC.set(info.location().map(ToString::to_string));
             if !SIMULATES.get() {
-                tell(info);
+                previous_hook(info);
             }
         }));
     });
@@ -376,7 +389,7 @@ impl Finding {
                     .as_ref()
                     .is_none_or(|first| seed < first.seed)
                 {
-                    self.without_verdict = Some(Unjudged { seed, reason });
+                    self.without_verdict = Some(UncheckedSeed { seed, reason });
                 }
                 return;
             }

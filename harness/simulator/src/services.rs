@@ -14,7 +14,7 @@ pub(super) trait Replicated: StateMachine + Clone {
     const HAS_OBJECTS: bool;
 
     /// What a node begins with, and the planted bug if that is left to the protocol.
-    fn blank(mutant: Option<&str>, applies_in_order: bool) -> (Self, Option<&str>);
+    fn initial_state(mutant: Option<&str>, applies_in_order: bool) -> (Self, Option<&str>);
 
     /// The protocol's name for a read mode of the system.
     fn read_mode(name: &str) -> &str {
@@ -25,15 +25,15 @@ pub(super) trait Replicated: StateMachine + Clone {
 impl Replicated for Registers {
     const HAS_OBJECTS: bool = true;
 
-    fn blank(mutant: Option<&str>, applies_in_order: bool) -> (Self, Option<&str>) {
+    fn initial_state(mutant: Option<&str>, applies_in_order: bool) -> (Self, Option<&str>) {
         let of_objects = mutant.and_then(|name| name.parse().ok());
-        let blank = Self::with(of_objects).overtaken(!applies_in_order);
-        (blank, mutant.filter(|_| of_objects.is_none()))
+        let initial_state = Self::with(of_objects).overtaken(!applies_in_order);
+        (initial_state, mutant.filter(|_| of_objects.is_none()))
     }
 }
 
 /// A service in which registers can be kept.
-pub(super) trait Keeper: StateMachine + Clone {
+pub(super) trait Backend: StateMachine + Clone {
     /// An empty one, with the planted bug of this name.
     fn empty(mutant: Option<&str>) -> Self;
     /// See [`Replicated::read_mode`].
@@ -46,12 +46,12 @@ pub(super) trait Keeper: StateMachine + Clone {
 
 /// Registers in a service.
 #[derive(Clone)]
-pub(super) struct KeptIn<K>(K);
+pub(super) struct RegistersIn<K>(K);
 
-impl<K: Keeper> Replicated for KeptIn<K> {
+impl<K: Backend> Replicated for RegistersIn<K> {
     const HAS_OBJECTS: bool = false;
 
-    fn blank(mutant: Option<&str>, _applies_in_order: bool) -> (Self, Option<&str>) {
+    fn initial_state(mutant: Option<&str>, _applies_in_order: bool) -> (Self, Option<&str>) {
         (Self(K::empty(mutant)), None)
     }
 
@@ -60,7 +60,7 @@ impl<K: Keeper> Replicated for KeptIn<K> {
     }
 }
 
-impl<K: Keeper> StateMachine for KeptIn<K> {
+impl<K: Backend> StateMachine for RegistersIn<K> {
     fn apply(&mut self, at: Version, command: &[u8]) -> Vec<u8> {
         let answer = match Command::decode(command) {
             Ok(Command::Write { key, value }) => {
@@ -110,7 +110,7 @@ fn number(text: &[u8]) -> i64 {
     number.expect("nothing but integers is stored")
 }
 
-impl Keeper for Kv {
+impl Backend for Kv {
     fn empty(mutant: Option<&str>) -> Self {
         Self::with(mutant.map(|name| name.parse().expect("the mutant was looked up")))
     }
@@ -165,7 +165,7 @@ fn znode(tree: &Znodes, key: u64) -> Option<(i64, znodes::Stat)> {
     }
 }
 
-impl Keeper for Znodes {
+impl Backend for Znodes {
     fn empty(mutant: Option<&str>) -> Self {
         let mut tree = Self::with(mutant.map(|name| name.parse().expect("the mutant was looked up")));
         tree.execute(SESSION, &znodes::Command::Begin { timeout_ms: u32::MAX });
@@ -213,16 +213,16 @@ mod tests {
     use super::*;
 
     /// Without versions, which each service counts in its own way.
-    fn answers<S: Replicated>(commands: &[Command]) -> Vec<(Option<i64>, bool)> {
-        let (mut machine, _) = S::blank(None, true);
-        let mut answers = Vec::new();
+    fn responses<S: Replicated>(commands: &[Command]) -> Vec<(Option<i64>, bool)> {
+        let (mut machine, _) = S::initial_state(None, true);
+        let mut responses = Vec::new();
         for (at, command) in (1..).zip(commands) {
             let applied = machine.apply(Version(at), &command.encode());
             let snapshot = machine.snapshot();
-            machine = S::blank(None, true).0;
+            machine = S::initial_state(None, true).0;
             machine.restore(&snapshot).unwrap();
             let read = machine.query(&Query::Read { key: at % 3 }.encode());
-            answers.extend(
+            responses.extend(
                 [applied, read].map(|answer| match Answer::decode(&answer).unwrap() {
                     Answer::Written { .. } | Answer::Swapped { .. } => (None, true),
                     Answer::Value { value, .. } => (value, true),
@@ -232,7 +232,7 @@ mod tests {
                 }),
             );
         }
-        answers
+        responses
     }
 
     fn command() -> impl Strategy<Value = Command> {
@@ -245,10 +245,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn registers_in_a_service_answer_as_plain_ones(commands in prop::collection::vec(command(), 0..30)) {
-            let plain = answers::<Registers>(&commands);
-            prop_assert_eq!(&answers::<KeptIn<Kv>>(&commands), &plain);
-            prop_assert_eq!(&answers::<KeptIn<Znodes>>(&commands), &plain);
+        fn registers_in_a_service_behave_like_plain_registers(commands in prop::collection::vec(command(), 0..30)) {
+            let plain = responses::<Registers>(&commands);
+            prop_assert_eq!(&responses::<RegistersIn<Kv>>(&commands), &plain);
+            prop_assert_eq!(&responses::<RegistersIn<Znodes>>(&commands), &plain);
         }
     }
 }

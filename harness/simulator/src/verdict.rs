@@ -9,8 +9,8 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, HistoryBuilder, VersionScope};
 use splitbrain_reports::results::{ClaimVerdict, Counterexample, JOINT};
 
-use super::recording::{Recording, Turn};
-use super::workbench::Workbench;
+use super::recording::{Invocation, Recording};
+use super::workbench::ClientConfig;
 use crate::check::claim_checker::{Context, Finding};
 use crate::check::claims::groups;
 use crate::check::{JudgeOptions, RunHistory};
@@ -21,23 +21,23 @@ const CHECK_TIME_LIMIT: Duration = Duration::from_secs(60);
 
 /// What the checker says of a simulated run.
 #[derive(Clone, Debug)]
-pub(super) enum Judgement {
+pub(super) enum Verdict {
     /// Every claim held.
-    Kept,
+    Valid,
     /// A claim was broken.
-    Broken(Box<Counterexample>),
+    Invalid(Box<Counterexample>),
     /// Nobody can tell.
     Unknown(String),
 }
 
 /// What the clients of a run saw, as it is told.
-pub(super) struct Story {
+pub(super) struct CheckedHistory {
     /// Their ops, as far as they are like those of registers.
     pub(super) history: History,
     /// Each op in words, and where it came from, if they are others.
     pub(super) texts: Vec<String>,
-    pub(super) turns: Vec<Turn>,
-    pub(super) judgement: Judgement,
+    pub(super) invocations: Vec<Invocation>,
+    pub(super) verdict: Verdict,
 }
 
 /// The name of the history in error messages.
@@ -46,12 +46,12 @@ const NAME: &str = "the simulated history";
 /// The history of a recording. If it `is_checked`, that is against the claims of the read modes, or else against this `claim`.
 pub(super) fn check(
     recording: Recording,
-    workbench: &Workbench,
+    client_config: &ClientConfig,
     claim: Option<&str>,
     is_checked: bool,
-) -> Story {
+) -> CheckedHistory {
     let (events, lines) = &recording.events;
-    let run = match workbench.workload.ops.filter(|_| !lines.is_empty()) {
+    let run = match client_config.workload.ops.filter(|_| !lines.is_empty()) {
         Some(ops) => {
             let imported = ops
                 .model
@@ -76,37 +76,38 @@ pub(super) fn check(
             RunHistory::of_registers(builder.finish())
         }
     };
-    let judgement = match is_checked && !run.history.ops.is_empty() {
-        true => first_violation(&run, workbench, claim),
-        false => Judgement::Kept,
+    let verdict = match is_checked && !run.history.ops.is_empty() {
+        true => first_violation(&run, client_config, claim),
+        false => Verdict::Valid,
     };
-    Story {
-        judgement: match (judgement, recording.doubt) {
-            (Judgement::Kept, Some(doubt)) => Judgement::Unknown(doubt),
-            (judgement, _) => judgement,
+    CheckedHistory {
+        verdict: match (verdict, recording.inconclusive) {
+            (Verdict::Valid, Some(inconclusive)) => Verdict::Unknown(inconclusive),
+            (verdict, _) => verdict,
         },
         texts: run.texts().into_owned(),
         history: run.history,
-        turns: recording.turns,
+        invocations: recording.invocations,
     }
 }
 
 /// Checks the read modes in the same groups as a real run.
-fn first_violation(run: &RunHistory<'_>, workbench: &Workbench, claim: Option<&str>) -> Judgement {
+fn first_violation(run: &RunHistory<'_>, client_config: &ClientConfig, claim: Option<&str>) -> Verdict {
     let checker = run.checker(Context {
         modes: &[],
-        versions: Some(workbench.versions),
+        versions: Some(client_config.versions),
         is_user_system: false,
         has_clock_faults: false,
         is_complete: true,
     });
-    let (modes, linearizable) = (&workbench.read_modes, Consistency::Linearizable.name());
-    let mut groups = match workbench.workload.ops {
-        Some(_) => groups(&*checker, workbench.claims.iter().map(String::as_str)),
+    let (modes, linearizable) = (&client_config.read_modes, Consistency::Linearizable.name());
+    let mut groups = match client_config.workload.ops {
+        Some(_) => groups(&*checker, client_config.claims.iter().map(String::as_str)),
         None => groups(&*checker, modes.iter().map(|mode| claim.unwrap_or(mode.claim))),
     };
     // Versioned writes are linearizable even if no read mode is.
-    let has_ordered_writes = workbench.workload.ops.is_none() && workbench.versions != VersionScope::None;
+    let has_ordered_writes =
+        client_config.workload.ops.is_none() && client_config.versions != VersionScope::None;
     if has_ordered_writes && groups.iter().all(|(claim, _)| *claim != linearizable) {
         groups.insert(0, (linearizable, Vec::new()));
     }
@@ -120,16 +121,18 @@ fn first_violation(run: &RunHistory<'_>, workbench: &Workbench, claim: Option<&s
         match checker.check(claim, &group, &JudgeOptions::of_run(Span(CHECK_TIME_LIMIT))) {
             Ok(finding) => match finding.verdict {
                 ClaimVerdict::Valid => {}
-                ClaimVerdict::Invalid => return Judgement::Broken(Box::new(broken(finding, names, claim))),
+                ClaimVerdict::Invalid => {
+                    return Verdict::Invalid(Box::new(counterexample(finding, names, claim)));
+                }
                 ClaimVerdict::Unknown => unknown = Some(format!("{names}: {}", finding.reason)),
             },
             Err(failure) => unknown = Some(format!("{names}: {failure}")),
         }
     }
-    unknown.map_or(Judgement::Kept, Judgement::Unknown)
+    unknown.map_or(Verdict::Valid, Verdict::Unknown)
 }
 
-fn broken(finding: Finding, read_mode: String, claim: &str) -> Counterexample {
+fn counterexample(finding: Finding, read_mode: String, claim: &str) -> Counterexample {
     let model = claim.to_owned();
     match finding.counterexample {
         Some(found) => Counterexample {
@@ -160,7 +163,7 @@ mod tests {
     use super::*;
 
     /// So many events are judged at once.
-    const AT_ONCE: usize = 150;
+    const BATCH_EVENTS: usize = 150;
 
     fn events(history: &History) -> Vec<Event> {
         let mut events: Vec<(u64, usize, bool, Event)> = Vec::new();
@@ -199,8 +202,8 @@ mod tests {
     /// `run --stop-on-violation` judges a run while it goes on.
     #[test]
     #[ignore = "slow; run make test-exhaustive"]
-    fn no_part_of_a_run_is_broken_unless_the_whole_is() {
-        let (mut broken, mut early) = (0, 0);
+    fn a_part_of_a_history_has_a_violation_only_if_the_full_history_has_one() {
+        let (mut violations, mut early) = (0, 0);
         for (system, mutant) in [
             ("raft", None),
             ("zab", None),
@@ -211,32 +214,35 @@ mod tests {
         ] {
             let campaign = Campaign::new(named(system).unwrap(), mutant);
             for seed in 0..if mutant.is_some() { 16 } else { 4 } {
-                let (workbench, _) = campaign.drawn(seed);
+                let (client_config, _) = campaign.generate(seed);
                 let events = events(&campaign.run(seed).history);
-                let mut whole = HistoryBuilder::new(&Header::default());
-                events.iter().for_each(|event| whole.push(event).unwrap());
+                let mut builder = HistoryBuilder::new(&Header::default());
+                events.iter().for_each(|event| builder.push(event).unwrap());
                 let found = |history: History| match first_violation(
                     &RunHistory::of_registers(history),
-                    &workbench,
+                    &client_config,
                     None,
                 ) {
-                    Judgement::Broken(found) => Some(found.reason),
-                    Judgement::Kept | Judgement::Unknown(_) => None,
+                    Verdict::Invalid(found) => Some(found.reason),
+                    Verdict::Valid | Verdict::Unknown(_) => None,
                 };
-                let in_the_end = found(whole.finish());
+                let in_full = found(builder.finish());
                 let mut ongoing = Ongoing::default();
-                let in_a_part = events.chunks(AT_ONCE).find_map(|events| {
+                let in_part = events.chunks(BATCH_EVENTS).find_map(|events| {
                     events.iter().for_each(|event| ongoing.push(event));
                     found(ongoing.part())
                 });
                 assert!(
-                    in_a_part.is_none() || in_the_end.is_some(),
-                    "{system} {mutant:?} {seed}: {in_a_part:?}"
+                    in_part.is_none() || in_full.is_some(),
+                    "{system} {mutant:?} {seed}: {in_part:?}"
                 );
-                broken += u64::from(in_the_end.is_some());
-                early += u64::from(in_a_part.is_some());
+                violations += u64::from(in_full.is_some());
+                early += u64::from(in_part.is_some());
             }
         }
-        assert!(broken > 5 && early * 4 > broken * 3, "{early} of {broken}");
+        assert!(
+            violations > 5 && early * 4 > violations * 3,
+            "{early} of {violations}"
+        );
     }
 }

@@ -47,7 +47,7 @@ const OBSERVERS: [u16; 3] = [0, 1, 2];
 const MOVES_ONE_IN: usize = 4;
 
 /// How long what was written may take to reach every node, where it need only be there in the end.
-const SPREADS_US: u64 = 10_000_000;
+const CONVERGENCE_US: u64 = 10_000_000;
 
 /// What is not drawn from the seed, because somebody asked for it.
 #[derive(Clone, Debug, Default)]
@@ -75,20 +75,21 @@ impl Wanted {
     /// for, if the system bears any.
     pub(super) fn sizes(&self, system: &dyn System) -> Vec<u16> {
         let usual = system.properties().simulated_voters;
-        let liars = usize::from(self.traitors.unwrap_or(0));
-        let bears = |nodes: &u16| (system.properties().byzantine_nodes_max)(usize::from(*nodes)) >= liars;
-        let large: Vec<u16> = usual.iter().copied().filter(bears).collect();
+        let traitors = usize::from(self.traitors.unwrap_or(0));
+        let tolerates =
+            |nodes: &u16| (system.properties().byzantine_nodes_max)(usize::from(*nodes)) >= traitors;
+        let large: Vec<u16> = usual.iter().copied().filter(tolerates).collect();
         if !large.is_empty() {
             return large;
         }
-        let least = (1..=NODES_MAX).find(bears);
+        let least = (1..=NODES_MAX).find(tolerates);
         least.map_or_else(|| usual.to_vec(), |least| vec![least])
     }
 }
 
 /// The clients of one run, before they start.
 #[derive(Clone, Debug)]
-pub(super) struct Workbench {
+pub(super) struct ClientConfig {
     pub(super) nodes: u16,
     pub(super) observers: u16,
     /// Whether clients move from node to node.
@@ -109,11 +110,11 @@ pub(super) struct Workbench {
     pub(super) options: Vec<(String, String)>,
 }
 
-impl Workbench {
+impl ClientConfig {
     /// Draws one for a run of so many ops a second of virtual time.
-    pub(super) fn draw(simulated: &SimulatedSystem, wanted: &Wanted, rate: u32, seed: u64) -> Self {
+    pub(super) fn generate(simulated: &SimulatedSystem, wanted: &Wanted, rate: u32, seed: u64) -> Self {
         let mut random = Random::new(seed, "workbench");
-        let options = (simulated.draw_options)(&mut random, rate);
+        let options = (simulated.generate_options)(&mut random, rate);
         let mut pick = |count: usize| random.below(count as u64) as usize;
         let system = simulated.system;
         let sizes = wanted.sizes(system);
@@ -183,13 +184,13 @@ impl Workbench {
     }
 
     /// How long the last ops wait for what was written before.
-    pub(super) fn spreads_us(&self) -> u64 {
+    pub(super) fn convergence_us(&self) -> u64 {
         match self
             .claims
             .iter()
             .any(|claim| claim == crate::workload::ops::EVENTUAL)
         {
-            true => SPREADS_US,
+            true => CONVERGENCE_US,
             false => 0,
         }
     }

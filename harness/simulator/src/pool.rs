@@ -3,7 +3,7 @@
 use splitbrain_checker::history::{Outcome, ProcessId};
 use splitbrain_systems::Asked;
 
-use super::workbench::Workbench;
+use super::workbench::ClientConfig;
 use crate::workload::{Layout, Placement};
 
 /// A client that moves does so after so many ops, and after each that was refused.
@@ -19,7 +19,7 @@ pub(super) struct Member {
 }
 
 /// All clients.
-pub(super) struct Crew {
+pub(super) struct ClientPool {
     pub(super) members: Vec<Member>,
     layout: Layout,
     /// Whether they move from node to node.
@@ -27,17 +27,17 @@ pub(super) struct Crew {
     last_ns: u64,
 }
 
-impl Crew {
+impl ClientPool {
     /// As the workbench has them.
-    pub(super) fn drawn(workbench: &Workbench) -> Self {
-        let on_observers = workbench.read_modes.iter();
+    pub(super) fn generate(client_config: &ClientConfig) -> Self {
+        let on_observers = client_config.read_modes.iter();
         let layout = Layout {
-            voters: workbench.nodes.into(),
-            observers: workbench.observers.into(),
+            voters: client_config.nodes.into(),
+            observers: client_config.observers.into(),
             on_observers: on_observers.map(|mode| mode.asked == Asked::Observers).collect(),
         };
-        let places = workbench.mix.place(&layout, workbench.threads);
-        Self::with(places, layout, workbench.moves)
+        let places = client_config.mix.place(&layout, client_config.threads);
+        Self::with(places, layout, client_config.moves)
     }
 
     /// Clients at these places, which go where they are told.
@@ -61,26 +61,26 @@ impl Crew {
 
     /// A moment of the history. Each event has its own: what the simulator does one after the other at one
     /// virtual microsecond really was one after the other.
-    pub(super) fn moment(&mut self, now_us: u64) -> u64 {
+    pub(super) fn timestamp(&mut self, now_us: u64) -> u64 {
         self.last_ns = (now_us * 1000).max(self.last_ns + 1);
         self.last_ns
     }
 
     /// Notes that an op of a client has ended. One that moves goes on to the next node that serves its read mode, now and then, and
     /// where it was refused. Returns whether it went.
-    pub(super) fn ended(&mut self, thread: usize, outcome: Outcome) -> bool {
-        let others = self.members.len() as u64;
+    pub(super) fn complete(&mut self, thread: usize, outcome: Outcome) -> bool {
+        let count = self.members.len() as u64;
         let member = &mut self.members[thread];
         member.ops += 1;
         if outcome == Outcome::Info {
-            member.process.0 += others;
+            member.process.0 += count;
         }
-        let goes = self.moves && (outcome != Outcome::Ok || member.ops.is_multiple_of(MOVE_EVERY_OPS));
-        if goes {
+        let moves_now = self.moves && (outcome != Outcome::Ok || member.ops.is_multiple_of(MOVE_EVERY_OPS));
+        if moves_now {
             let nodes = self.layout.nodes_asked(member.place.read_mode);
             let next = member.place.node + 1;
             member.place.node = if nodes.contains(&next) { next } else { nodes.start };
         }
-        goes
+        moves_now
     }
 }

@@ -5,12 +5,12 @@ use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::Blow;
 
 use super::report::{anomaly, what};
-use super::scene::{Scene, Stage};
-use super::seeds::{Played, SeedFailure};
+use super::scenario::{Replayer, Scenario};
+use super::seeds::{RunResult, SeedFailure};
 use crate::output::{self, Table};
 
 /// Something that happened.
-struct Told {
+struct TimelineEvent {
     from_us: u64,
     to_us: Option<u64>,
     who: String,
@@ -19,8 +19,13 @@ struct Told {
 }
 
 /// How the run of a scene went: what failed, and all that led to it.
-pub(super) fn story(stage: &Stage<'_>, scene: &Scene, played: &Played, width: usize) -> String {
-    let failure = match &played.failure {
+pub(super) fn timeline(
+    replayer: &Replayer<'_>,
+    scenario: &Scenario,
+    run_result: &RunResult,
+    width: usize,
+) -> String {
+    let failure = match &run_result.failure {
         Ok(Some(failure)) => format!("{}\n{}\n", anomaly(failure), output::wrap(&what(failure), width)),
         Ok(None) => "nothing failed\n".to_owned(),
         Err(reason) => output::wrap(&format!("the result is unknown: {reason}"), width) + "\n",
@@ -31,64 +36,78 @@ pub(super) fn story(stage: &Stage<'_>, scene: &Scene, played: &Played, width: us
         .number("to ms")
         .text("who")
         .text("what");
-    for told in events(stage, scene, played) {
+    for event in events(replayer, scenario, run_result) {
         let ms = |us: u64| format!("{:.3}", us as f64 / 1e3);
-        let mark = if told.is_culprit { "✗" } else { "" };
-        let to = told.to_us.map_or_else(String::new, ms);
-        table.row(vec![mark.to_owned(), ms(told.from_us), to, told.who, told.what]);
+        let mark = if event.is_culprit { "✗" } else { "" };
+        let to = event.to_us.map_or_else(String::new, ms);
+        table.row(vec![
+            mark.to_owned(),
+            ms(event.from_us),
+            to,
+            event.who,
+            event.what,
+        ]);
     }
     format!("{failure}\n{}", table.render(width))
 }
 
-fn events(stage: &Stage<'_>, scene: &Scene, played: &Played) -> Vec<Told> {
-    let outcome = &played.outcome;
-    let told = |from_us, who: String, what: String| Told {
+fn events(replayer: &Replayer<'_>, scenario: &Scenario, run_result: &RunResult) -> Vec<TimelineEvent> {
+    let outcome = &run_result.outcome;
+    let new_event = |from_us, who: String, what: String| TimelineEvent {
         from_us,
         to_us: None,
         who,
         what,
         is_culprit: false,
     };
-    let nodes = names((1..=scene.nodes + scene.observers).map(NodeId));
-    let mut events = vec![told(0, nodes, "start".to_owned())];
-    let era = stage.campaign.system.system.properties().era;
+    let nodes = names((1..=scenario.nodes + scenario.observers).map(NodeId));
+    let mut events = vec![new_event(0, nodes, "start".to_owned())];
+    let era = replayer.campaign.system.system.properties().era;
     let led = outcome.led.iter();
     events.extend(led.map(|led| {
-        told(
+        new_event(
             led.at_us,
             led.node.to_string(),
             format!("leads {era} {}", led.term),
         )
     }));
-    for fault in scene.faults.iter().filter(|fault| fault.at_us <= outcome.at_us) {
-        let (who, what) = befalls(&fault.blow);
-        events.push(Told {
+    for fault in scenario
+        .faults
+        .iter()
+        .filter(|fault| fault.at_us <= outcome.at_us)
+    {
+        let (who, what) = describe_fault(&fault.blow);
+        events.push(TimelineEvent {
             to_us: (fault.lasts_us > 0).then_some(fault.at_us + fault.lasts_us),
-            ..told(fault.at_us, who, what)
+            ..new_event(fault.at_us, who, what)
         });
     }
-    if scene.heal_us <= outcome.at_us && !scene.faults.is_empty() {
-        events.push(told(scene.heal_us, "all".to_owned(), "faults end".to_owned()));
+    if scenario.heal_us <= outcome.at_us && !scenario.faults.is_empty() {
+        events.push(new_event(
+            scenario.heal_us,
+            "all".to_owned(),
+            "faults end".to_owned(),
+        ));
     }
-    let culprit = match &played.failure {
+    let culprit = match &run_result.failure {
         Ok(Some(SeedFailure::Claim(example))) => example.ops.iter().find(|op| op.culprit).map(|op| op.index),
         _ => None,
     };
-    for (index, op) in played.history.ops.iter().enumerate() {
-        events.push(Told {
+    for (index, op) in run_result.history.ops.iter().enumerate() {
+        events.push(TimelineEvent {
             to_us: op.completed_ns.map(|ns| ns / 1_000),
             is_culprit: culprit == Some(index as u64),
-            ..told(
+            ..new_event(
                 op.invoked_ns / 1_000,
                 format!("client {}", op.process.0),
-                asked(&played.history, op, played.texts.get(index)),
+                describe_op(&run_result.history, op, run_result.texts.get(index)),
             )
         });
     }
-    if let Ok(Some(failure @ SeedFailure::Protocol(_))) = &played.failure {
-        events.push(Told {
+    if let Ok(Some(failure @ SeedFailure::Protocol(_))) = &run_result.failure {
+        events.push(TimelineEvent {
             is_culprit: true,
-            ..told(outcome.at_us, String::new(), anomaly(failure))
+            ..new_event(outcome.at_us, String::new(), anomaly(failure))
         });
     }
     events.sort_by_key(|event| event.from_us);
@@ -96,7 +115,7 @@ fn events(stage: &Stage<'_>, scene: &Scene, played: &Played) -> Vec<Told> {
 }
 
 /// What a client asked, of whom, and what it got; `text` says it where that is none of registers.
-fn asked(history: &History, op: &Op, text: Option<&String>) -> String {
+fn describe_op(history: &History, op: &Op, text: Option<&String>) -> String {
     let node = op
         .node
         .map_or_else(String::new, |node| history.nodes[usize::from(node.0)].clone());
@@ -118,7 +137,7 @@ fn asked(history: &History, op: &Op, text: Option<&String>) -> String {
 }
 
 /// Whom a fault strikes, and how.
-fn befalls(blow: &Blow) -> (String, String) {
+fn describe_fault(blow: &Blow) -> (String, String) {
     match blow {
         Blow::Crash(node) => (node.to_string(), "loses power".to_owned()),
         Blow::Pause(node) => (node.to_string(), "is paused".to_owned()),
@@ -138,12 +157,12 @@ fn befalls(blow: &Blow) -> (String, String) {
                 names(nodes.iter().copied())
             ),
         ),
-        Blow::Cut(pairs) => ("network".to_owned(), cut(pairs)),
+        Blow::Cut(pairs) => ("network".to_owned(), describe_partition(pairs)),
     }
 }
 
 /// Which messages are lost: `n1 hears nothing of n2 n3`.
-fn cut(pairs: &[(NodeId, NodeId)]) -> String {
+fn describe_partition(pairs: &[(NodeId, NodeId)]) -> String {
     let mut receivers: Vec<NodeId> = pairs.iter().map(|(_, to)| *to).collect();
     receivers.sort_unstable();
     receivers.dedup();

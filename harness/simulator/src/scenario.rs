@@ -8,9 +8,9 @@ use splitbrain_checker::history::{Action, History, Key, Op, Value};
 use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::{Blow, Chance, Failure, Script, SimConfig, Struck};
 
-use super::recording::{Drawn, Turn};
-use super::seeds::{Campaign, Played, SeedFailure};
-use super::workbench::Workbench;
+use super::recording::{GeneratedOps, Invocation};
+use super::seeds::{Campaign, RunResult, SeedFailure};
+use super::workbench::ClientConfig;
 use crate::workload::{Placement, Request};
 
 /// Nothing heals later than after an hour of virtual time.
@@ -19,7 +19,7 @@ const HEAL_US_MAX: u64 = 3_600_000_000;
 /// One request of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Ask {
+pub(super) struct ScriptedRequest {
     /// When it is asked, virtual microseconds, or as soon as the client's last one has ended.
     pub(super) at_us: u64,
     pub(super) client: usize,
@@ -44,7 +44,7 @@ pub(super) struct Ask {
     pub(super) ends: bool,
 }
 
-impl Ask {
+impl ScriptedRequest {
     pub(super) fn place(&self) -> Placement {
         Placement {
             node: usize::from(self.node.0) - 1,
@@ -69,7 +69,7 @@ impl Ask {
 /// What the seed has drawn, and is left out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Calm {
+pub(super) struct Simplifications {
     /// Messages are neither lost nor late.
     pub(super) network: bool,
     /// Disks are fast.
@@ -81,7 +81,7 @@ pub(super) struct Calm {
 /// A run, written down.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Scene {
+pub(super) struct Scenario {
     /// The command that runs the seed that this was made from.
     pub(super) seed_of: String,
     pub(super) nodes: u16,
@@ -93,73 +93,73 @@ pub(super) struct Scene {
     /// The seed of what is left to chance: delays, elections. Without it that is as it was in the run of the seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) chance: Option<u64>,
-    pub(super) calm: Calm,
+    pub(super) calm: Simplifications,
     #[serde(default, rename = "fault")]
     pub(super) faults: Vec<Struck>,
     #[serde(default, rename = "op")]
-    pub(super) asks: Vec<Ask>,
+    pub(super) requests: Vec<ScriptedRequest>,
 }
 
-impl Scene {
+impl Scenario {
     /// The requests of each client that has any.
-    pub(super) fn asks_by_client(&self) -> Vec<Vec<Ask>> {
-        let mut clients: BTreeMap<usize, Vec<Ask>> = BTreeMap::new();
-        for ask in &self.asks {
-            clients.entry(ask.client).or_default().push(ask.clone());
+    pub(super) fn requests_by_client(&self) -> Vec<Vec<ScriptedRequest>> {
+        let mut clients: BTreeMap<usize, Vec<ScriptedRequest>> = BTreeMap::new();
+        for request in &self.requests {
+            clients.entry(request.client).or_default().push(request.clone());
         }
         clients.into_values().collect()
     }
 
     /// The clients that ask anything.
     pub(super) fn clients(&self) -> BTreeSet<usize> {
-        self.asks.iter().map(|ask| ask.client).collect()
+        self.requests.iter().map(|request| request.client).collect()
     }
 
     /// Without what comes after a moment.
     pub(super) fn until(&self, at_us: u64) -> Self {
-        let mut scene = self.clone();
-        scene.faults.retain(|fault| fault.at_us <= at_us);
-        scene.asks.retain(|ask| ask.at_us <= at_us);
-        scene
+        let mut scenario = self.clone();
+        scenario.faults.retain(|fault| fault.at_us <= at_us);
+        scenario.requests.retain(|request| request.at_us <= at_us);
+        scenario
     }
 
     /// Without what comes before a moment.
     pub(super) fn since(&self, at_us: u64) -> Self {
-        let mut scene = self.clone();
-        scene.faults.retain(|fault| fault.at_us >= at_us);
-        scene.asks.retain(|ask| ask.at_us >= at_us);
-        scene
+        let mut scenario = self.clone();
+        scenario.faults.retain(|fault| fault.at_us >= at_us);
+        scenario.requests.retain(|request| request.at_us >= at_us);
+        scenario
     }
 
     /// When something befalls somebody, or is asked, or everything heals, in order.
-    pub(super) fn moments(&self) -> Vec<u64> {
+    pub(super) fn event_times(&self) -> Vec<u64> {
         let faults = self.faults.iter().map(|fault| fault.at_us);
-        let asks = self.asks.iter().map(|ask| ask.at_us);
-        let all: BTreeSet<u64> = faults.chain(asks).chain([self.heal_us]).collect();
+        let requests = self.requests.iter().map(|request| request.at_us);
+        let all: BTreeSet<u64> = faults.chain(requests).chain([self.heal_us]).collect();
         all.into_iter().collect()
     }
 
     /// With everything from a moment on so much earlier.
-    pub(super) fn sooner(&self, from_us: u64, by_us: u64) -> Self {
-        let mut scene = self.clone();
-        let faults = scene.faults.iter_mut().map(|fault| &mut fault.at_us);
-        let asks = scene.asks.iter_mut().map(|ask| &mut ask.at_us);
-        for at_us in faults.chain(asks).chain([&mut scene.heal_us]) {
+    pub(super) fn shifted_earlier(&self, from_us: u64, by_us: u64) -> Self {
+        let mut scenario = self.clone();
+        let faults = scenario.faults.iter_mut().map(|fault| &mut fault.at_us);
+        let requests = scenario.requests.iter_mut().map(|request| &mut request.at_us);
+        for at_us in faults.chain(requests).chain([&mut scenario.heal_us]) {
             if *at_us >= from_us {
                 *at_us -= by_us;
             }
         }
-        scene
+        scenario
     }
 
     /// Without one node and what befell it. Those after it have other numbers then.
-    pub(super) fn without_node(&self, gone: NodeId) -> Self {
-        let mut scene = self.clone();
-        match gone.0 <= self.nodes {
-            true => scene.nodes -= 1,
-            false => scene.observers -= 1,
+    pub(super) fn without_node(&self, removed: NodeId) -> Self {
+        let mut scenario = self.clone();
+        match removed.0 <= self.nodes {
+            true => scenario.nodes -= 1,
+            false => scenario.observers -= 1,
         }
-        let number = |node: NodeId| (node != gone).then(|| NodeId(node.0 - u16::from(node > gone)));
+        let number = |node: NodeId| (node != removed).then(|| NodeId(node.0 - u16::from(node > removed)));
         let renumbered = |fault: &Struck| {
             let blow = match &fault.blow {
                 Blow::Cut(pairs) => {
@@ -180,139 +180,152 @@ impl Scene {
                 ..fault.clone()
             })
         };
-        scene.faults = self.faults.iter().filter_map(renumbered).collect();
-        scene.asks.retain(|ask| ask.node != gone);
-        for ask in &mut scene.asks {
-            ask.node = number(ask.node).expect("what it was asked is gone");
+        scenario.faults = self.faults.iter().filter_map(renumbered).collect();
+        scenario.requests.retain(|request| request.node != removed);
+        for request in &mut scenario.requests {
+            request.node = number(request.node).expect("what it was asked is gone");
         }
-        scene
+        scenario
     }
 }
 
 /// A seed whose run can be written down and played with less in it.
-pub(super) struct Stage<'a> {
+pub(super) struct Replayer<'a> {
     pub(super) campaign: &'a Campaign,
-    pub(super) workbench: Workbench,
+    pub(super) client_config: ClientConfig,
     config: SimConfig,
     /// What the seed drew, without the faults.
     script: Script,
     /// The same of the ops, where they are none of registers.
-    drawn: Drawn,
+    generated: GeneratedOps,
 }
 
-impl<'a> Stage<'a> {
+impl<'a> Replayer<'a> {
     /// Runs a seed, and writes it down.
-    pub(super) fn of(campaign: &'a Campaign, seed: u64) -> (Self, Scene, Played) {
-        let (workbench, mut config) = campaign.drawn(seed);
+    pub(super) fn of(campaign: &'a Campaign, seed: u64) -> (Self, Scenario, RunResult) {
+        let (client_config, mut config) = campaign.generate(seed);
         config.record = true;
-        let mut played = campaign.judged(&workbench, || {
-            (campaign.system.run)(seed, &config, campaign.mutant, &workbench)
+        let mut run_result = campaign.run_and_check(&client_config, || {
+            (campaign.system.run)(seed, &config, campaign.mutant, &client_config)
         });
-        let mut script = played.outcome.script.take().expect("it was to be recorded");
-        let scene = Scene {
+        let mut script = run_result.outcome.script.take().expect("it was to be recorded");
+        let scenario = Scenario {
             seed_of: campaign.replay_command(seed),
             nodes: config.nodes,
             observers: config.observers,
             heal_us: script.heal_us,
             persists: matches!(
-                &played.failure,
+                &run_result.failure,
                 Ok(Some(SeedFailure::Protocol(Failure::Stuck(_))))
             ),
             chance: None,
-            calm: Calm::default(),
+            calm: Simplifications::default(),
             faults: std::mem::take(&mut script.faults),
-            asks: match workbench.workload.ops {
-                None => asks(&played.history, workbench.threads),
-                Some(_) => asks_of_turns(&played.turns),
+            requests: match client_config.workload.ops {
+                None => register_requests(&run_result.history, client_config.threads),
+                Some(_) => requests_of_invocations(&run_result.invocations),
             },
         };
         config.record = false;
-        let turns = std::mem::take(&mut played.turns).into();
-        let stage = Self {
+        let invocations = std::mem::take(&mut run_result.invocations).into();
+        let replayer = Self {
             campaign,
-            workbench,
+            client_config,
             config,
             script,
-            drawn: Drawn { seed, turns },
+            generated: GeneratedOps { seed, invocations },
         };
-        (stage, scene, played)
+        (replayer, scenario, run_result)
     }
 
     /// Whether a scene is one of this seed; somebody may have changed its file.
     ///
     /// # Errors
     /// What is wrong with it.
-    pub(super) fn check(&self, scene: &Scene) -> Result<(), String> {
-        let nodes = scene.nodes.saturating_add(scene.observers);
-        let drawn = self.script.clocks.len();
-        if scene.nodes == 0 || usize::from(nodes) > drawn {
+    pub(super) fn check(&self, scenario: &Scenario) -> Result<(), String> {
+        let nodes = scenario.nodes.saturating_add(scenario.observers);
+        let seed_nodes = self.script.clocks.len();
+        if scenario.nodes == 0 || usize::from(nodes) > seed_nodes {
             return Err(format!(
-                "{nodes} nodes; the seed has {drawn}, and at least one must be a voter"
+                "{nodes} nodes; the seed has {seed_nodes}, and at least one must be a voter"
             ));
         }
-        if scene.heal_us > HEAL_US_MAX {
+        if scenario.heal_us > HEAL_US_MAX {
             return Err(format!("heal_us exceeds {HEAL_US_MAX}"));
         }
-        let struck = scene.faults.iter().flat_map(|fault| fault.blow.nodes());
-        let asked = scene.asks.iter().map(|ask| ask.node);
-        if let Some(node) = struck.chain(asked).find(|node| node.0 == 0 || node.0 > nodes) {
+        let targets = scenario.faults.iter().flat_map(|fault| fault.blow.nodes());
+        let destinations = scenario.requests.iter().map(|request| request.node);
+        if let Some(node) = targets
+            .chain(destinations)
+            .find(|node| node.0 == 0 || node.0 > nodes)
+        {
             return Err(format!("there is no node {}", node.0));
         }
-        let turns = &self.drawn.turns;
-        let is_there = |ask: &&Ask| match (self.workbench.workload.ops, ask.drawn) {
-            (None, drawn) => ask.key.is_some() && drawn.is_none() && !ask.ends,
-            (Some(_), None) => ask.ends,
-            (Some(_), Some(drawn)) => !ask.ends && drawn < turns.len(),
+        let invocations = &self.generated.invocations;
+        let is_valid = |request: &&ScriptedRequest| match (self.client_config.workload.ops, request.drawn) {
+            (None, drawn) => request.key.is_some() && drawn.is_none() && !request.ends,
+            (Some(_), None) => request.ends,
+            (Some(_), Some(drawn)) => !request.ends && drawn < invocations.len(),
         };
-        if let Some(ask) = scene.asks.iter().find(|ask| !is_there(ask)) {
+        if let Some(request) = scenario.requests.iter().find(|request| !is_valid(request)) {
             return Err(format!(
                 "the op at {} us does not belong to the workload {}",
-                ask.at_us, self.workbench.workload.name
+                request.at_us, self.client_config.workload.name
             ));
         }
-        let modes = self.workbench.read_modes.len();
-        if let Some(ask) = scene.asks.iter().find(|ask| ask.read_mode >= modes) {
+        let modes = self.client_config.read_modes.len();
+        if let Some(request) = scenario
+            .requests
+            .iter()
+            .find(|request| request.read_mode >= modes)
+        {
             return Err(format!(
                 "there is no read mode {}; the seed has {modes}, numbered from 0",
-                ask.read_mode
+                request.read_mode
             ));
         }
         Ok(())
     }
 
     /// Plays a scene, with the planted bug of the campaign.
-    pub(super) fn play(&self, scene: &Scene) -> Played {
-        self.play_with(scene, self.campaign.mutant)
+    pub(super) fn replay(&self, scenario: &Scenario) -> RunResult {
+        self.replay_with(scenario, self.campaign.mutant)
     }
 
     /// Plays a scene with a planted bug, or without any.
-    pub(super) fn play_with(&self, scene: &Scene, mutant: Option<&str>) -> Played {
-        let script = self.script(scene);
+    pub(super) fn replay_with(&self, scenario: &Scenario, mutant: Option<&str>) -> RunResult {
+        let script = self.script(scenario);
         let config = SimConfig {
-            nodes: scene.nodes,
-            observers: scene.observers,
+            nodes: scenario.nodes,
+            observers: scenario.observers,
             ..self.config.clone()
         };
-        let play = self.campaign.system.play;
-        self.campaign.judged(&self.workbench, || {
-            play(&script, (scene, &self.drawn), &config, mutant, &self.workbench)
+        let replay = self.campaign.system.replay;
+        self.campaign.run_and_check(&self.client_config, || {
+            replay(
+                &script,
+                (scenario, &self.generated),
+                &config,
+                mutant,
+                &self.client_config,
+            )
         })
     }
 
-    fn script(&self, scene: &Scene) -> Script {
+    fn script(&self, scenario: &Scenario) -> Script {
         let mut script = self.script.clone();
-        script.heal_us = scene.heal_us;
-        script.faults.clone_from(&scene.faults);
-        if let Some(seed) = scene.chance {
+        script.heal_us = scenario.heal_us;
+        script.faults.clone_from(&scenario.faults);
+        if let Some(seed) = scenario.chance {
             script.chance = Chance { tape: None, seed };
         }
-        if scene.calm.network {
+        if scenario.calm.network {
             script.calm_network();
         }
-        if scene.calm.disks {
+        if scenario.calm.disks {
             script.calm_disks();
         }
-        if scene.calm.clocks {
+        if scenario.calm.clocks {
             script.calm_clocks();
         }
         script
@@ -320,14 +333,14 @@ impl<'a> Stage<'a> {
 }
 
 /// What the clients of a run asked, each of so many threads as one client.
-fn asks(history: &History, threads: usize) -> Vec<Ask> {
-    let ask = |op: &Op| {
+fn register_requests(history: &History, threads: usize) -> Vec<ScriptedRequest> {
+    let request = |op: &Op| {
         let (write, in_place_of) = match op.action {
             Action::Read => (None, None),
             Action::Write { value } => (Some(value.0), None),
             Action::Cas { from, to } => (Some(to.0), Some(from.0)),
         };
-        Some(Ask {
+        Some(ScriptedRequest {
             at_us: op.invoked_ns / 1_000,
             client: usize::try_from(op.process.0).ok()? % threads,
             node: NodeId(op.node?.0 + 1),
@@ -339,25 +352,25 @@ fn asks(history: &History, threads: usize) -> Vec<Ask> {
             ends: false,
         })
     };
-    history.ops.iter().filter_map(ask).collect()
+    history.ops.iter().filter_map(request).collect()
 }
 
 /// The same of ops that are none of registers. What a client asks for in the end follows from what it is told, and is one request here.
-fn asks_of_turns(turns: &[Turn]) -> Vec<Ask> {
+fn requests_of_invocations(invocations: &[Invocation]) -> Vec<ScriptedRequest> {
     let mut have_ended = BTreeSet::new();
-    let ask = |(number, turn): (usize, &Turn)| {
-        let is_known = turn.is_last && !have_ended.insert(turn.thread);
-        (!is_known).then(|| Ask {
-            at_us: turn.at_us,
-            client: turn.thread,
-            node: NodeId(turn.place.node as u16 + 1),
-            read_mode: turn.place.read_mode,
+    let request = |(number, invocation): (usize, &Invocation)| {
+        let is_repeated = invocation.is_last && !have_ended.insert(invocation.thread);
+        (!is_repeated).then(|| ScriptedRequest {
+            at_us: invocation.at_us,
+            client: invocation.thread,
+            node: NodeId(invocation.place.node as u16 + 1),
+            read_mode: invocation.place.read_mode,
             key: None,
             write: None,
             in_place_of: None,
-            drawn: (!turn.is_last).then_some(number),
-            ends: turn.is_last,
+            drawn: (!invocation.is_last).then_some(number),
+            ends: invocation.is_last,
         })
     };
-    turns.iter().enumerate().filter_map(ask).collect()
+    invocations.iter().enumerate().filter_map(request).collect()
 }
