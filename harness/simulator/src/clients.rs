@@ -1,5 +1,6 @@
-//! The simulated clients. They drive the workload's generator until everything has healed and every client has been served again, and
-//! then invoke the workload's last operations. A replay takes its operations from a scene instead.
+//! The simulated clients. They drive the workload's generator until all faults have healed and every client has been
+//! served again, and then invoke the workload's final operations. A replay takes its operations from a scenario
+//! instead.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,42 +24,42 @@ use crate::load::response::{interpret, perform};
 use crate::workload::ops::{Effect, Op, OpGenerator};
 use crate::workload::{Placement, Request, Thread};
 
-/// The last ops of a client follow each other this closely: there may be much to read.
+/// The interval between a client's final operations. It is short, because there may be many reads.
 const LAST_PAUSE_US: u64 = 1_000;
-/// Who reads so slowly in the end stops so long before the cluster is given up.
+/// A client stops its final operations this long before the run's deadline.
 const MARGIN_US: u64 = 1_000_000;
 
-/// Where ops come from.
+/// The source of the operations.
 enum Source {
-    /// They are generated.
+    /// The workload's generator.
     Generated,
-    /// They are written down.
+    /// A scenario.
     Scripted {
         invocations: Arc<[Invocation]>,
         persists: bool,
     },
 }
 
-/// What a client is about.
+/// The state of one client.
 #[derive(Default)]
 struct ClientState {
-    /// Who it is to the generator.
+    /// Its thread number in the generator.
     thread: usize,
-    /// What is written down for it.
+    /// Its requests in the scenario.
     requests: Vec<ScriptedRequest>,
-    /// Where it ends in the way of the workload, if it does.
+    /// Where it invokes the workload's final operations, if it has any.
     final_place: Option<Placement>,
     waiting: Option<(Op, Option<Form>)>,
     /// The highest version that it has seen.
     last_seen: u64,
-    /// An op of its own, and when that acts.
+    /// An operation that the client executes without a request, and when it completes.
     local_op: Option<(Op, u64)>,
-    /// How often it was answered after everything had healed.
+    /// The number of responses that it received after all faults had healed.
     responses_after_healing: u32,
     was_refused: bool,
-    /// Whether it waits for the others to have what they need, and then for the end.
+    /// Whether it has finished, and waits for the other clients and then for the final operations.
     is_idle: bool,
-    /// What the last of its last ops completed with.
+    /// The result of its latest final operation.
     last_value: Option<Value>,
     is_done: bool,
 }
@@ -71,12 +72,13 @@ pub(super) struct SimClients<M> {
     pool: ClientPool,
     states: Vec<ClientState>,
     times: Times,
-    /// How long what was written may take to reach every node.
+    /// How long a write may take to reach every node.
     convergence_us: u64,
     now_us: u64,
-    /// When the last ops begin. Unknown until every client has what it needs.
+    /// When the final operations begin. It is unknown until every client is idle.
     end_us: Option<u64>,
-    /// Whether the clients stop once they have been served, for the last operations. Register clients go on to the end.
+    /// Whether the clients stop once they have been served, for the final operations. Register clients continue to the
+    /// end.
     has_last_ops: bool,
     /// Whether a session continues at another node, which needs the versions of register responses.
     has_sessions: bool,
@@ -84,13 +86,14 @@ pub(super) struct SimClients<M> {
     buffer: Buffer,
     invocations: Vec<Invocation>,
     inconclusive: Option<String>,
-    /// The tokens that held the locks when somebody was refused them, with their leases, and what ends these.
+    /// For each lock, the token that held it when a client was last refused, and the lease duration. `leases` expires
+    /// them.
     held: BTreeMap<String, (i64, u64)>,
     leases: Leases,
 }
 
 impl<M> SimClients<M> {
-    /// Clients that ask what the workload generates.
+    /// Clients that invoke the operations that the workload generates.
     pub(super) fn new(client_config: &ClientConfig, modes: Vec<M>, seed: u64, times: Times) -> Self {
         let pool = ClientPool::generate(client_config);
         let state = |(thread, member): (usize, &Member)| ClientState {
@@ -111,7 +114,7 @@ impl<M> SimClients<M> {
         )
     }
 
-    /// Clients that ask what a scene has kept of what was `generated`.
+    /// Clients that invoke the operations of `generated` that a scenario retains.
     pub(super) fn of(
         (scenario, generated): (&Scenario, &GeneratedOps),
         client_config: &ClientConfig,
@@ -121,7 +124,7 @@ impl<M> SimClients<M> {
         let mut generator = client_config
             .workload
             .generator(&client_config.mix, generated.seed);
-        // What is new, and what the workload ends with, depends on what was asked for before.
+        // New operations and final operations depend on those that were generated earlier.
         let needs_generator_state =
             scenario.persists || scenario.requests.iter().any(|scripted| scripted.ends);
         for invocation in generated
@@ -197,7 +200,7 @@ impl<M> SimClients<M> {
         }
     }
 
-    /// What the clients asked for and heard.
+    /// The invocations and responses of the clients.
     pub(super) fn into_recording(mut self) -> Recording {
         Recording {
             invocations: self.invocations,
@@ -207,7 +210,7 @@ impl<M> SimClients<M> {
         }
     }
 
-    /// What a client asks for next, if anything.
+    /// The next operation of a client, if any.
     fn next_op(&mut self, at: usize) -> Option<Op> {
         let state = &mut self.states[at];
         let thread = Thread(state.thread);
@@ -257,7 +260,7 @@ impl<M> SimClients<M> {
                 term,
             } => (result, served_by, term),
         };
-        let answer = Answer::decode(&result).expect("the service's own answer");
+        let answer = Answer::decode(&result).expect("the service encodes valid responses");
         if let (Answer::Refused(Refused::Held(token)), Some(request)) = (&answer, &op.request) {
             let lease_ms = request["lease_ms"].as_u64().unwrap_or_default();
             self.held.insert(request["key"].to_string(), (*token, lease_ms));
@@ -310,7 +313,7 @@ impl<M> SimClients<M> {
         self.buffer.push(time_ns, &event);
     }
 
-    /// Records how an operation ended, and lets its client go on.
+    /// Records the completion of an operation, and updates the state of its client.
     fn finish(&mut self, at: usize, op: &Op, response: Response) {
         self.record(at, op, Some(&response));
         let has_moved = self.pool.complete(at, response.outcome);
@@ -329,7 +332,8 @@ impl<M> SimClients<M> {
         self.settle(at);
     }
 
-    /// Lets a client rest that has what it needs. When all do and everything has healed, the end comes.
+    /// Marks a client as idle if it has finished. The final operations begin when all are idle and all faults have
+    /// healed.
     fn settle(&mut self, at: usize) {
         if !self.has_last_ops {
             return;
@@ -349,7 +353,7 @@ impl<M> SimClients<M> {
         }
     }
 
-    /// Everybody goes where it ends, and stays there: so every node is asked.
+    /// Moves each client to its final node and keeps it there, so that every node receives final operations.
     fn begin_end(&mut self) {
         let others = self.pool.members.len() as u64;
         self.pool.moves = false;
@@ -363,7 +367,7 @@ impl<M> SimClients<M> {
     }
 }
 
-/// The next request of a client that has completed so many.
+/// The next request of a client that has completed `ops` operations.
 fn next_request(requests: &[ScriptedRequest], ops: u64) -> Option<&ScriptedRequest> {
     requests.get(usize::try_from(ops).ok()?)
 }
@@ -438,7 +442,7 @@ impl<M: Copy> Clients<M> for SimClients<M> {
         }
     }
 
-    /// Before the end, who rests has all that it needs, though the run is not over.
+    /// Before the final operations, an idle client counts as served, although the run is not over.
     fn is_served(&self, thread: usize, responses_after_healing: u32) -> bool {
         let state = &self.states[thread];
         match (self.end_us, &self.source) {
@@ -478,7 +482,7 @@ impl<M: Copy> Clients<M> for SimClients<M> {
             is_last: self.end_us.is_some(),
         });
         let Some(request) = &op.request else {
-            // It is the client's own affair.
+            // The client executes this operation locally.
             let duration_us = self.generator.takes(&op).as_micros() as u64;
             self.states[thread].local_op = Some((op, now_us + duration_us));
             return None;

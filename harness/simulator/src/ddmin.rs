@@ -1,15 +1,15 @@
-//! Delta debugging: the part of a whole that still fails, and of which nothing can go.
+//! Delta debugging: finds a minimal subset of a failing input that still fails.
 //!
-//! *ddmin* of Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input" (TSE 2002, §3.2): parts of a
-//! half, then their complements, then of a quarter, and so on down to single elements. The result is 1-minimal: without
-//! any one of its elements it does not fail. The paper takes for granted that the empty input passes; here that is
-//! tried first, since a system may well fail without faults.
+//! This is *ddmin* of Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input" (TSE 2002, §3.2). It
+//! tests halves and their complements, then quarters, and so on down to single elements. The result is 1-minimal: it
+//! passes if any one element is removed. The paper assumes that the empty input passes. Here it is tested first,
+//! because a system may fail without faults.
 
-/// The places in `0..count` of a 1-minimal part that fails, in their order. The whole is known to fail. At most
-/// count² + 3·count + 1 parts are tried.
+/// The indexes in `0..count` of a 1-minimal failing subset, in ascending order. The full input must fail. At most
+/// count² + 3·count + 1 subsets are tested.
 ///
 /// # Errors
-/// That of the oracle, at once.
+/// The first error of the oracle, which ends the search.
 pub fn ddmin<E>(count: usize, mut fails: impl FnMut(&[usize]) -> Result<bool, E>) -> Result<Vec<usize>, E> {
     let mut left: Vec<usize> = (0..count).collect();
     if left.is_empty() || fails(&[])? {
@@ -40,7 +40,7 @@ pub fn ddmin<E>(count: usize, mut fails: impl FnMut(&[usize]) -> Result<bool, E>
     Ok(left)
 }
 
-/// The first of some parts that fails.
+/// The first of `parts` that fails.
 fn first<E>(
     parts: &[Vec<usize>],
     fails: &mut impl FnMut(&[usize]) -> Result<bool, E>,
@@ -53,7 +53,7 @@ fn first<E>(
     Ok(None)
 }
 
-/// Cuts into so many parts, whose sizes differ by one at most.
+/// Splits `all` into `parts` subsets, whose sizes differ by at most one.
 fn split(all: &[usize], parts: usize) -> Vec<Vec<usize>> {
     let cut = |part: usize| part * all.len() / parts;
     (0..parts)
@@ -75,7 +75,7 @@ mod tests {
 
     use super::*;
 
-    /// The part that is found, and how many were tried.
+    /// The minimal subset, and the number of subsets that were tested.
     fn minimize(count: usize, mut fails: impl FnMut(&[usize]) -> bool) -> (Vec<usize>, usize) {
         let mut tried = 0;
         let Ok(left) = ddmin(count, |part| {
@@ -89,7 +89,7 @@ mod tests {
     fn a_failing_empty_input_is_the_result() {
         assert_eq!(minimize(5, |_| true), (vec![], 1));
         assert_eq!(minimize(0, |_| panic!("there is nothing to try")), (vec![], 0));
-        // A whole of one element that is needed.
+        // An input of one element, which is needed.
         assert_eq!(minimize(1, |part| part == [0]).0, [0]);
     }
 
@@ -104,7 +104,7 @@ mod tests {
     }
 
     proptest! {
-        /// Where more never hurts, all that is needed is found, and nothing else.
+        /// If every superset of a failing input fails, the result is exactly the needed elements.
         #[test]
         fn a_monotone_oracle_leaves_exactly_the_needed_elements(
             count in 1_usize..20,
@@ -116,7 +116,7 @@ mod tests {
             prop_assert!(tried <= count * count + 3 * count + 1);
         }
 
-        /// Whatever else the oracle says, what is left fails, and does not without any one of its elements.
+        /// For any oracle, the result fails, and passes without any one of its elements.
         #[test]
         fn the_result_fails_and_is_1_minimal_for_any_oracle(count in 1_usize..10, oracle in any::<[u64; 16]>()) {
             let original: Vec<usize> = (0..count).collect();

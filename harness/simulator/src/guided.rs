@@ -1,45 +1,46 @@
-//! Which seeds a guided simulation runs.
+//! Selects the seeds of a coverage-guided simulation.
 //!
-//! A seed draws a cluster, its settings, a network and faults, and to draw them costs next to nothing beside the run. Most of what is
-//! drawn makes a dull run. A guided simulation learns which features go with rare sights (`consensus::sim::coverage`), draws several seeds,
-//! and runs the one that promises most. What it has seen often is no longer rare, so it moves on by itself.
+//! A seed determines a cluster, its settings, a network and faults. Generating them costs almost nothing compared with
+//! the run, and most runs reach nothing new. A guided simulation learns which features lead to rare coverage points
+//! (`consensus::sim::sights`), generates several seeds, and runs the one with the highest score. A point that is
+//! reached often is no longer rare, so the search moves on to others.
 
 use std::collections::HashMap;
 
 use crate::workload::Random;
 
-/// So many seeds are first run as they are given: until then everything looks rare.
+/// The number of initial seeds that are run unguided, because every coverage point is rare at first.
 const WARM_UP_RUNS: u64 = 16;
-/// One in so many later seeds is run as it is given, so that every feature keeps a chance.
+/// One in this many later seeds is run unguided, so that every feature keeps a chance.
 const UNGUIDED_ONE_IN: u64 = 10;
-/// Of how many seeds one is chosen.
+/// The number of seeds from which one is selected.
 const CANDIDATES: usize = 16;
-/// The usual yield is a moving average over about so many runs.
+/// The average yield is a moving average over about this many runs.
 const AVERAGE_WINDOW: u64 = 16;
-/// Each feature starts with so many imagined runs of usual yield, so that a few real ones cannot sway it.
+/// Each feature starts with this many pseudo-runs of average yield, so that a few real runs cannot dominate its score.
 const PRIOR_RUNS: f64 = 8.0;
 
-/// What the runs with one feature have yielded.
+/// The yield of the runs that had one feature.
 #[derive(Debug, Default)]
 struct FeatureYield {
     runs: f64,
-    /// By how much more than was usual, in all.
+    /// Their total yield above the average.
     surplus: f64,
 }
 
-/// What was learned so far.
+/// The statistics of the runs so far.
 #[derive(Debug, Default)]
 pub(super) struct Guide {
     runs: u64,
-    /// How many runs have shown each sight.
+    /// The number of runs that reached each coverage point.
     seen: HashMap<u64, u64>,
-    /// What a run usually yields.
+    /// The average yield of a run.
     average: f64,
     features: HashMap<String, FeatureYield>,
 }
 
 impl Guide {
-    /// The seeds of which one is to be run in the place of `seed`.
+    /// The seeds of which one is run instead of `seed`.
     pub(super) fn candidates(&self, seed: u64) -> Vec<u64> {
         let mut random = Random::new(seed, "guide");
         if self.runs < WARM_UP_RUNS || random.below(UNGUIDED_ONE_IN) == 0 {
@@ -49,7 +50,7 @@ impl Guide {
         others.chain([seed]).collect()
     }
 
-    /// How much more than usual a run with these features is expected to yield.
+    /// The expected yield above the average of a run with these features.
     pub(super) fn score(&self, features: &[String]) -> f64 {
         let yields = features.iter().filter_map(|feature| self.features.get(feature));
         yields
@@ -57,7 +58,7 @@ impl Guide {
             .sum()
     }
 
-    /// Takes into account what a run with these features showed, in so many events.
+    /// Records the coverage that a run with these features reached in this number of events.
     pub(super) fn learn(&mut self, features: Vec<String>, coverage: &[u64], events: u64) {
         self.runs += 1;
         let mut rarity = 1.0;
@@ -66,7 +67,7 @@ impl Guide {
             *runs += 1;
             rarity += self.runs as f64 / *runs as f64;
         }
-        // Cost counts by its square root: in full, clusters that are down all the time would win.
+        // Divide by the square root of the cost. Dividing by the full cost would favor clusters that are always down.
         let yielded = (rarity / (events.max(1) as f64).sqrt()).ln();
         self.average += (yielded - self.average) / self.runs.min(AVERAGE_WINDOW) as f64;
         for feature in features {

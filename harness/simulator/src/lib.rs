@@ -30,7 +30,7 @@ use splitbrain_runner::failure::{self, Failure, Result};
 use splitbrain_runner::{check, config, history, load, names, output, store};
 use splitbrain_workloads::{self as workload, units};
 
-/// Runs the seeds that the options name, and tells what they found.
+/// Runs the seeds that the options specify, and prints the findings.
 ///
 /// # Errors
 /// If the options name something unknown, or contradict each other.
@@ -39,7 +39,7 @@ pub fn simulate(options: &SimulateOptions) -> Result<Exit> {
         return minimise::replay(file, options);
     }
     let campaign = options.campaign()?;
-    // Who traces a seed, or minimises it, has chosen it.
+    // A user who traces or minimizes a seed has chosen it deliberately.
     let is_chosen = options.trace || options.shrink;
     if let Some(hint) = options.seeds.hint().filter(|_| !is_chosen) {
         output::note(&hint);
@@ -55,7 +55,7 @@ pub fn simulate(options: &SimulateOptions) -> Result<Exit> {
     let caught = finding.caught.as_ref().filter(|_| options.shrink);
     let minimised = caught.and_then(|caught| {
         let minimised = minimise::minimise(&campaign, caught, &options.store);
-        // What was found is told all the same.
+        // The finding is still reported if minimization fails.
         let report_error = |failure: &Failure| output::note(&format!("error: {failure}"));
         minimised.inspect_err(report_error).ok()
     });

@@ -1,4 +1,4 @@
-//! `simulate --shrink` and `simulate --replay`: the small run that a failing seed comes down to, kept in a file and played again.
+//! `simulate --shrink` and `simulate --replay`: minimizing the run of a failing seed, storing it and replaying it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,14 +17,14 @@ use crate::output::{self, Table};
 use crate::rerun::quoted;
 use crate::store::RunFolder;
 
-/// The folder of minimised runs in the store.
+/// The directory of minimized runs in the store.
 const DIRECTORY: &str = "simulated";
 const HEADER: &str = "# A simulated run: its faults and client requests. `splitbrain simulate --replay FILE` replays it, and --trace prints every
 # event. Times are microseconds of virtual time. Anything not specified here is generated from the seed.
 
 ";
 
-/// The small run that a seed comes down to.
+/// The minimized run of a seed.
 pub(super) struct Minimised {
     seed: u64,
     subject: String,
@@ -34,13 +34,13 @@ pub(super) struct Minimised {
     file: PathBuf,
 }
 
-/// Makes the run of a seed smaller, and keeps it in the store.
+/// Minimizes the run of a seed, and saves it in the store.
 ///
 /// # Errors
 /// If the store cannot be written, or the seed did not fail again.
 pub(super) fn minimise(campaign: &Campaign, caught: &Caught, store: &Path) -> Result<Minimised> {
     let seed = caught.seed;
-    // First of all: to make it smaller takes a while.
+    // Check the directory first, because minimization takes a while.
     let directory = store.join(DIRECTORY);
     fs::create_dir_all(&directory).map_err(|error| Failure::not_writable(&directory, &error))?;
     let (subject, command) = (campaign.subject(), campaign.replay_command(seed));
@@ -48,11 +48,11 @@ pub(super) fn minimise(campaign: &Campaign, caught: &Caught, store: &Path) -> Re
     output::note(&format!("to reproduce: {command}; shrinking"));
     let file = directory.join(format!("{}-{seed}.toml", subject.replace('/', "-")));
     let save = |scenario: &Scenario| {
-        let text = toml::to_string(scenario).expect("a scene is plain data");
+        let text = toml::to_string(scenario).expect("a scenario is plain data");
         RunFolder::write(&file, (HEADER.to_owned() + &text).as_bytes())
     };
     let (replayer, before, _) = Replayer::of(campaign, seed);
-    // Who interrupts it has what was found until then. What can't be written is told in the end.
+    // Save every improvement, in case the user interrupts the search. A write error is reported by the final save.
     let after = reduce(&replayer, before.clone(), &caught.failure, seed, &|best| {
         let _ = save(best);
     });
@@ -127,7 +127,7 @@ fn size_json(scenario: &Scenario) -> Value {
         .collect()
 }
 
-/// Plays a kept run again, and tells how it went.
+/// Replays a stored run, and prints its result.
 ///
 /// # Errors
 /// [`Failure::Input`] if there is no such run in the file.
@@ -135,7 +135,7 @@ pub(super) fn replay(file: &Path, options: &SimulateOptions) -> Result<Exit> {
     let fail = |problem: String| Failure::Input(format!("{}: {problem}", file.display()));
     let text = fs::read_to_string(file).map_err(|error| fail(error.to_string()))?;
     let scenario: Scenario = toml::from_str(&text).map_err(|error| fail(error.to_string()))?;
-    // `splitbrain simulate …`: only the options stay.
+    // Skip `splitbrain simulate`, which precedes the options.
     let words = scenario.seed_of.split_whitespace().skip(2);
     let original_options =
         SimulateOptions::parse(words).map_err(|error| fail(format!("seed_of: {error}")))?;

@@ -1,4 +1,5 @@
-//! Who the clients of a simulated run are, whatever they ask for: their nodes, their processes, and the moments of their events.
+//! The client pool of a simulated run, for any workload: the clients' nodes and processes, and the timestamps of their
+//! events.
 
 use splitbrain_checker::history::{Outcome, ProcessId};
 use splitbrain_systems::Asked;
@@ -6,7 +7,7 @@ use splitbrain_systems::Asked;
 use super::workbench::ClientConfig;
 use crate::workload::{Layout, Placement};
 
-/// A client that moves does so after so many ops, and after each that was refused.
+/// A client that moves between nodes does so after this many operations, and after each one that does not succeed.
 const MOVE_EVERY_OPS: u64 = 5;
 
 /// One closed-loop client.
@@ -14,7 +15,7 @@ const MOVE_EVERY_OPS: u64 = 5;
 pub(super) struct Member {
     pub(super) process: ProcessId,
     pub(super) place: Placement,
-    /// How often it was answered or refused.
+    /// The number of operations that it has completed.
     pub(super) ops: u64,
 }
 
@@ -28,7 +29,7 @@ pub(super) struct ClientPool {
 }
 
 impl ClientPool {
-    /// As the workbench has them.
+    /// The pool that `client_config` describes.
     pub(super) fn generate(client_config: &ClientConfig) -> Self {
         let on_observers = client_config.read_modes.iter();
         let layout = Layout {
@@ -40,7 +41,7 @@ impl ClientPool {
         Self::with(places, layout, client_config.moves)
     }
 
-    /// Clients at these places, which go where they are told.
+    /// Clients with these placements, which move only when the caller changes them.
     pub(super) fn at(places: Vec<Placement>) -> Self {
         Self::with(places, Layout::of_voters(0, 0), false)
     }
@@ -59,15 +60,15 @@ impl ClientPool {
         }
     }
 
-    /// A moment of the history. Each event has its own: what the simulator does one after the other at one
-    /// virtual microsecond really was one after the other.
+    /// A unique timestamp for the history. Events within one virtual microsecond are executed sequentially, so their
+    /// order is real.
     pub(super) fn timestamp(&mut self, now_us: u64) -> u64 {
         self.last_ns = (now_us * 1000).max(self.last_ns + 1);
         self.last_ns
     }
 
-    /// Notes that an op of a client has ended. One that moves goes on to the next node that serves its read mode, now and then, and
-    /// where it was refused. Returns whether it went.
+    /// Records the completion of a client's operation. A client that moves switches to the next node that serves its
+    /// read mode, periodically and after an operation that did not succeed. Returns whether it moved.
     pub(super) fn complete(&mut self, thread: usize, outcome: Outcome) -> bool {
         let count = self.members.len() as u64;
         let member = &mut self.members[thread];

@@ -1,4 +1,4 @@
-//! Which systems can be simulated: the protocols of the node, and the services on them.
+//! The systems that can be simulated: the node's protocols, and the services built on them.
 
 use std::marker::PhantomData;
 
@@ -20,8 +20,8 @@ use crate::failure::Result;
 use crate::names;
 use crate::workload::Random;
 
-/// How far the clocks of a simulated cluster drift at most, parts per million: far more than real ones, so that
-/// what rests on their bound is put to the test. The protocols are told the same.
+/// The maximum clock drift in a simulated cluster, in parts per million. It far exceeds real drift, to test the
+/// mechanisms that depend on the bound. The protocols are configured with the same bound.
 pub(super) const CLOCK_DRIFT_PPM: u64 = 300_000;
 
 /// A system with the functions that simulate it.
@@ -29,21 +29,21 @@ pub(super) const CLOCK_DRIFT_PPM: u64 = 300_000;
 pub struct SimulatedSystem {
     /// The system as the harness knows it.
     pub system: &'static dyn System,
-    /// Whether other workloads than registers are simulated.
+    /// Whether workloads other than registers are simulated.
     pub has_objects: bool,
     pub(super) run: RunSeed,
     pub(super) replay: ReplayScenario,
-    /// Draws settings of the system that make a run of some seconds, with so many ops in each, meet what real ones meet
-    /// in minutes.
+    /// Generates system settings for a given rate, with which a run of a few seconds reaches the states that a real run
+    /// reaches in minutes.
     pub(super) generate_options: GenerateOptions,
 }
 
 type GenerateOptions = fn(&mut Random, u32) -> Vec<(String, String)>;
 
-/// Runs one seed: with the planted bug of that name, for the clients that the workbench describes.
+/// Runs one seed with the named mutant and the configured clients.
 type RunSeed = fn(u64, &SimConfig, Option<&str>, &ClientConfig) -> (Outcome, Recording);
 
-/// Plays a scene of what was drawn by its script, likewise.
+/// Replays a scenario from its script, with the named mutant and the configured clients.
 type ReplayScenario =
     fn(&Script, (&Scenario, &GeneratedOps), &SimConfig, Option<&str>, &ClientConfig) -> (Outcome, Recording);
 
@@ -140,8 +140,8 @@ fn replay_scenario<P: Simulated + Hosted, S: Replicated>(
     (outcome, clients.into_recording())
 }
 
-/// The settings of the protocol, its read modes, and what the state machine of a node begins with. A planted bug is the protocol's, or
-/// one of the objects that it replicates.
+/// The protocol's settings and read modes, and the initial state of a node's state machine. A mutant belongs either to
+/// the protocol or to the replicated objects.
 fn settings<P: Simulated + Hosted, S: Replicated>(
     mutant: Option<&str>,
     client_config: &ClientConfig,

@@ -9,36 +9,36 @@ use crate::check::Place;
 use crate::workload::Placement;
 use crate::workload::ops::Op;
 
-/// An op that somebody asked for.
+/// The invocation of an operation.
 #[derive(Clone, Debug)]
 pub(super) struct Invocation {
     pub(super) at_us: u64,
     pub(super) thread: usize,
     pub(super) place: Placement,
     pub(super) op: Op,
-    /// Whether the workload ends with it.
+    /// Whether it is one of the workload's final operations.
     pub(super) is_last: bool,
 }
 
-/// What the clients of a seed asked for, of which a scene leaves some out.
+/// The operations that a seed generated, of which a scenario retains a subset.
 #[derive(Clone, Debug, Default)]
 pub(super) struct GeneratedOps {
     pub(super) seed: u64,
     pub(super) invocations: Arc<[Invocation]>,
 }
 
-/// What the clients of a run asked for and heard.
+/// The invocations and responses of a run's clients.
 pub(super) struct Recording {
-    /// The operations with JSON values. A scene spells out register operations, but refers to these by number.
+    /// The operations with JSON values. A scenario stores register operations in full, but refers to these by index.
     pub(super) invocations: Vec<Invocation>,
     pub(super) header: Header,
     /// The events of registers, and the JSON lines of all other operations.
     pub(super) events: (Vec<Event>, Vec<u8>),
-    /// Why it may not show everything, if that is so.
+    /// Why the history may be incomplete, if it may be.
     pub(super) inconclusive: Option<String>,
 }
 
-/// When a run heals and ends, virtual microseconds.
+/// When a run heals and ends, in virtual microseconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Times {
     pub(super) heal_us: u64,
@@ -46,7 +46,7 @@ pub(super) struct Times {
 }
 
 impl Times {
-    /// Those of a run of this kind that heals then.
+    /// The times of a run with this configuration that heals at `heal_us`.
     pub(super) fn of(heal_us: u64, config: &SimConfig) -> Self {
         Self {
             heal_us,
@@ -56,7 +56,7 @@ impl Times {
 }
 
 impl Recording {
-    /// Where each op was asked for, in their order.
+    /// The read mode and node of each operation, in the order of invocation.
     pub(super) fn places(&self) -> Vec<Place> {
         let place = |invocation: &Invocation| {
             let read_mode = u8::try_from(invocation.place.read_mode).ok().map(ReadModeId);

@@ -1,8 +1,8 @@
-//! Leaving out of a simulated run what its failure does not need.
+//! Removes from a simulated run everything that its failure does not need.
 //!
-//! A simulated run fails or does not, every time. But what is left out changes when all else happens, and a failure that needs
-//! two things within a millisecond is then missed for no good reason. So each smaller run is also played with other delays, a
-//! fixed number of them: it is taken if it fails with any, and is kept with those.
+//! A simulated run is deterministic. But removing an event changes the timing of all others, so a failure that needs
+//! two events within a millisecond can disappear by chance. Each candidate is therefore also replayed with a fixed
+//! number of other delay seeds. It is accepted if it fails with any of them, and is stored with that seed.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -15,41 +15,41 @@ use super::scenario::{Replayer, Scenario, Simplifications};
 use super::seeds::{RunResult, SeedFailure};
 use crate::ddmin::ddmin;
 
-/// How much virtual time is played of one smaller run, microseconds, with all its delays.
+/// The virtual time for one candidate over all its delay seeds, in microseconds.
 const CANDIDATE_BUDGET_US: u64 = 60_000_000;
-/// With so many other delays it is tried at most.
+/// The maximum number of other delay seeds for one candidate.
 const DELAY_SEEDS_MAX: u64 = 500;
-/// How much virtual time may be played in all.
+/// The total virtual time for all candidates.
 const BUDGET_US: u64 = 20_000_000_000;
-/// How much of the end of a run is tried alone, microseconds.
+/// The lengths of the suffixes of a run that are tried alone, in microseconds.
 const SUFFIXES_US: [u64; 4] = [200_000, 500_000, 1_000_000, 2_000_000];
-/// So long after the start such an end begins: the cluster has a leader by then.
+/// A suffix begins this long after the start, when the cluster has a leader.
 const SETTLED_US: u64 = 300_000;
-/// How often all is gone through.
+/// The maximum number of rounds of all reductions.
 const ROUNDS_MAX: u32 = 6;
-/// The run goes on for so long after what is left of it.
+/// The run continues for this long after its last remaining event.
 const MARGIN_US: u64 = 50_000;
-/// No pause between two things, and no fault, is made shorter than this.
+/// The minimum length to which a fault, or a pause between two events, is shortened.
 const PAUSE_MIN_US: u64 = 1_000;
-/// Pauses and faults are made shorter where no more things are left than these.
+/// Pauses are shortened only if at most this many events remain. At most this many faults are shortened.
 const EVENTS_MAX: usize = 40;
 
-/// Which failures are the one that is looked for.
+/// The failures that count as a reproduction.
 enum Target {
-    /// A bug is planted: any failure that the same run without it does not have.
+    /// With a mutant, any failure that the same run does not have without the mutant.
     Mutant,
-    /// This one.
+    /// A failure with this name.
     SameAnomaly(String),
 }
 
-/// Nothing more is tried.
+/// The budget of virtual time is exhausted.
 struct BudgetExceeded;
 
 /// A smaller run that still fails.
 pub(super) struct Reduced {
     pub(super) scenario: Scenario,
     pub(super) run_result: RunResult,
-    /// Whether nothing that is known to make it smaller is left.
+    /// Whether no known reduction applies.
     pub(super) is_minimal: bool,
 }
 
@@ -62,8 +62,8 @@ struct Reducer<'a> {
     on_better: &'a dyn Fn(&Scenario),
 }
 
-/// Makes the run of a seed smaller, which failed, and shows each smaller one `on_better`. None if what was written down of it does not
-/// fail again.
+/// Minimizes the run of a failing seed, and calls `on_better` with each improvement. Returns `None` if the recorded
+/// scenario does not reproduce the failure.
 pub(super) fn reduce(
     replayer: &Replayer<'_>,
     scenario: Scenario,
@@ -95,7 +95,7 @@ pub(super) fn reduce(
     })
 }
 
-/// What a failure is known by.
+/// The name that identifies a failure.
 fn name(failure: &SeedFailure) -> String {
     match failure {
         SeedFailure::Protocol(_) => anomaly(failure),
@@ -103,7 +103,7 @@ fn name(failure: &SeedFailure) -> String {
     }
 }
 
-/// Plays a scene; its run, if it fails as is sought.
+/// Replays a scenario, and returns the result if it has the target failure.
 fn reproduces(replayer: &Replayer<'_>, target: &Target, scenario: &Scenario) -> Option<RunResult> {
     let run_result = replayer.replay(scenario);
     let Ok(Some(failure)) = &run_result.failure else {
@@ -117,13 +117,13 @@ fn reproduces(replayer: &Replayer<'_>, target: &Target, scenario: &Scenario) -> 
 }
 
 impl Reducer<'_> {
-    /// Leaves out what can be, until nothing can; whether that is so.
+    /// Applies the reductions until none succeeds. Returns whether it reached that fixed point.
     fn reduce(&mut self) -> Result<bool, BudgetExceeded> {
         for _ in 0..ROUNDS_MAX {
             let before = self.best.clone();
             self.truncate()?;
             self.suffix()?;
-            // Most runs need few clients, and are played far faster without the others.
+            // Most runs need few clients, and replay much faster without the others.
             self.clients()?;
             self.simplify()?;
             self.faults()?;
@@ -138,7 +138,7 @@ impl Reducer<'_> {
         Ok(false)
     }
 
-    /// Takes a smaller run if it fails, with the delays of the best or with others.
+    /// Accepts a candidate if it fails, with the delays of the best run or with others.
     fn fails(&mut self, candidate: &Scenario) -> Result<bool, BudgetExceeded> {
         let candidate = &Scenario {
             chance: self.best.chance,
@@ -168,7 +168,7 @@ impl Reducer<'_> {
         })
     }
 
-    /// Plays it with the delays of the seeds from 1 on; the first with which it fails.
+    /// Replays a candidate with the delay seeds from 1 on, and returns the lowest with which it fails.
     fn with_other_delays(
         &self,
         candidate: &Scenario,
@@ -188,7 +188,7 @@ impl Reducer<'_> {
                     ..candidate.clone()
                 };
                 if let Some(run_result) = reproduces(replayer, target, &scenario) {
-                    // Lower ones are all under way, and the lowest counts: so it does not matter who is faster.
+                    // All lower seeds have been started and the lowest one wins, so thread timing does not matter.
                     end.fetch_min(seed, Ordering::Relaxed);
                     found = Some((seed, scenario, run_result));
                 }
@@ -204,7 +204,7 @@ impl Reducer<'_> {
         })
     }
 
-    /// Nothing after the failure, and everything heals soon after the rest.
+    /// Removes the events after the failure, and heals all faults soon after the remaining ones.
     fn truncate(&mut self) -> Result<(), BudgetExceeded> {
         let failed_us = match &self.run_result.failure {
             Ok(Some(SeedFailure::Claim(example))) => {
@@ -242,7 +242,7 @@ impl Reducer<'_> {
         Ok(())
     }
 
-    /// Only the end, by which a cluster that has just begun may fail as well.
+    /// Keeps only a suffix, which may also fail on a newly started cluster.
     fn suffix(&mut self) -> Result<(), BudgetExceeded> {
         let failed_us = self.run_result.outcome.at_us.min(self.best.heal_us);
         for end_us in SUFFIXES_US {
@@ -261,7 +261,7 @@ impl Reducer<'_> {
         Ok(())
     }
 
-    /// A network, disks and clocks as they should be.
+    /// Makes the network, the disks and the clocks ideal.
     fn simplify(&mut self) -> Result<(), BudgetExceeded> {
         let calm = |network, disks, clocks| Simplifications {
             network,
@@ -290,7 +290,7 @@ impl Reducer<'_> {
         Ok(())
     }
 
-    /// Fewer faults.
+    /// Removes faults.
     fn faults(&mut self) -> Result<(), BudgetExceeded> {
         let original = self.best.clone();
         ddmin(original.faults.len(), |places| {
@@ -303,7 +303,7 @@ impl Reducer<'_> {
         Ok(())
     }
 
-    /// Fewer clients.
+    /// Removes clients.
     fn clients(&mut self) -> Result<(), BudgetExceeded> {
         let original = self.best.clone();
         let clients: Vec<usize> = original.clients().into_iter().collect();
@@ -316,7 +316,7 @@ impl Reducer<'_> {
         Ok(())
     }
 
-    /// Of what the clients ask only what is needed.
+    /// Removes requests.
     fn ops(&mut self) -> Result<(), BudgetExceeded> {
         let original = self.best.clone();
         ddmin(original.requests.len(), |places| {
@@ -329,9 +329,9 @@ impl Reducer<'_> {
         Ok(())
     }
 
-    /// Fewer nodes: observers one by one, and voters by two, so that their number stays odd.
+    /// Removes observers one at a time, and voters in pairs, so that their number stays odd.
     fn nodes(&mut self) -> Result<(), BudgetExceeded> {
-        // How many liars are borne hangs on how many nodes there are.
+        // The number of tolerated Byzantine nodes depends on the cluster size.
         let is_byzantine = |fault: &Struck| matches!(fault.blow, Blow::Lie(_));
         if self.best.faults.iter().any(is_byzantine) {
             return Ok(());
@@ -343,7 +343,7 @@ impl Reducer<'_> {
                     continue 'fewer;
                 }
             }
-            // The higher one first: those below it keep their numbers.
+            // Remove the higher one first, so that the lower one keeps its number.
             for higher in (2..=scenario.nodes).rev().filter(|_| scenario.nodes > 2) {
                 for lower in (1..higher).rev() {
                     let less = scenario.without_node(NodeId(higher)).without_node(NodeId(lower));
@@ -356,7 +356,7 @@ impl Reducer<'_> {
         }
     }
 
-    /// Less time in which nothing happens.
+    /// Shortens the pauses between events.
     fn pauses(&mut self) -> Result<(), BudgetExceeded> {
         let count = self.best.event_times().len();
         for place in (0..count).filter(|_| count <= EVENTS_MAX) {
@@ -375,7 +375,7 @@ impl Reducer<'_> {
         Ok(())
     }
 
-    /// Each fault as short as may be.
+    /// Shortens the faults.
     fn lengths(&mut self) -> Result<(), BudgetExceeded> {
         for place in 0..self.best.faults.len().min(EVENTS_MAX) {
             loop {

@@ -1,4 +1,4 @@
-//! What a hunt found, for people and for scripts.
+//! Reports the result of a campaign, as text and as JSON.
 
 use std::fmt::Write as _;
 use std::io::IsTerminal as _;
@@ -11,7 +11,7 @@ use super::options::Seeds;
 use super::seeds::{Campaign, Caught, Finding, SeedFailure, UncheckedSeed, Watcher};
 use crate::output::{self, Table};
 
-/// A bar over the seeds, on a terminal.
+/// A progress bar for the seeds, on a terminal.
 pub(super) struct Progress {
     bar: ProgressBar,
 }
@@ -44,7 +44,7 @@ impl Drop for Progress {
     }
 }
 
-/// The anomaly in a word or two: the invariant or the model that was broken.
+/// A short name for the anomaly: the invariant or the model that was violated.
 #[must_use]
 pub fn anomaly(failure: &SeedFailure) -> String {
     match failure {
@@ -55,7 +55,7 @@ pub fn anomaly(failure: &SeedFailure) -> String {
     }
 }
 
-/// What was seen, in a sentence.
+/// A one-sentence description of the failure.
 pub(super) fn what(failure: &SeedFailure) -> String {
     match failure {
         SeedFailure::Protocol(Failure::Invariant(violation)) => violation.what.clone(),
@@ -125,7 +125,7 @@ pub(super) fn text(campaign: &Campaign, finding: &Finding, width: usize) -> Stri
     text
 }
 
-/// The sizes of cluster that seeds draw: `3 or 5`.
+/// The cluster sizes that seeds can generate, such as `3 or 5`.
 fn sizes(campaign: &Campaign) -> String {
     let mut sizes = campaign.wanted.sizes(campaign.system.system);
     sizes.sort_unstable();
@@ -188,7 +188,7 @@ fn schedule(faults: &[FaultRecord]) -> Table {
     table
 }
 
-/// The words of a name in the code: `crash new leader`.
+/// Splits an identifier into lowercase words, such as `crash new leader`.
 fn words(name: &str) -> String {
     let mut text = String::new();
     for letter in name.chars() {

@@ -1,5 +1,5 @@
-//! A simulated run as it is written down: its faults and the requests of its clients one by one, so that any of them can be left
-//! out. All else is as its seed draws it.
+//! The stored form of a simulated run. It lists each fault and each client request, so that any of them can be removed.
+//! Everything else is generated from the seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,33 +13,34 @@ use super::seeds::{Campaign, RunResult, SeedFailure};
 use super::workbench::ClientConfig;
 use crate::workload::{Placement, Request};
 
-/// Nothing heals later than after an hour of virtual time.
+/// The latest time at which faults may heal: one hour of virtual time.
 const HEAL_US_MAX: u64 = 3_600_000_000;
 
 /// One request of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ScriptedRequest {
-    /// When it is asked, virtual microseconds, or as soon as the client's last one has ended.
+    /// When it is sent, in virtual microseconds. It is delayed until the client's previous request has completed.
     pub(super) at_us: u64,
     pub(super) client: usize,
-    /// The node that is asked.
+    /// The node that receives it.
     pub(super) node: NodeId,
-    /// The place of the client's read mode among those of the seed.
+    /// The index of the client's read mode among those of the seed.
     pub(super) read_mode: usize,
     /// The register.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) key: Option<u64>,
-    /// The value that is written; without it, it is a read.
+    /// The value to write. A request without one is a read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) write: Option<i64>,
-    /// The value that must be there for that.
+    /// The expected value, for a compare-and-set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) in_place_of: Option<i64>,
-    /// Of another workload than registers, the op that the seed has drawn at this place, from 0.
+    /// For workloads other than registers, the zero-based index of the operation among those that the seed generated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) drawn: Option<usize>,
-    /// Or all that the workload ends with, once everything has healed and the other requests have ended.
+    /// Whether it stands for all of the client's final operations, which run after all faults have healed and the other
+    /// requests have completed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) ends: bool,
 }
@@ -66,7 +67,7 @@ impl ScriptedRequest {
     }
 }
 
-/// What the seed has drawn, and is left out.
+/// The generated conditions that are replaced by ideal ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Simplifications {
@@ -74,23 +75,23 @@ pub(super) struct Simplifications {
     pub(super) network: bool,
     /// Disks are fast.
     pub(super) disks: bool,
-    /// Clocks run alike.
+    /// Clocks run at the same rate.
     pub(super) clocks: bool,
 }
 
-/// A run, written down.
+/// A recorded run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Scenario {
-    /// The command that runs the seed that this was made from.
+    /// The command that runs the original seed.
     pub(super) seed_of: String,
     pub(super) nodes: u16,
     pub(super) observers: u16,
-    /// When everything heals, virtual microseconds.
+    /// When all faults heal, in virtual microseconds.
     pub(super) heal_us: u64,
-    /// Whether clients repeat their last request until they are served for good: where that they are not is the failure.
+    /// Whether clients repeat their last request until they are served. It is set if the failure is a lack of progress.
     pub(super) persists: bool,
-    /// The seed of what is left to chance: delays, elections. Without it that is as it was in the run of the seed.
+    /// The seed for random choices, such as delays and elections. Without it, they are those of the original run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) chance: Option<u64>,
     pub(super) calm: Simplifications,
@@ -110,12 +111,12 @@ impl Scenario {
         clients.into_values().collect()
     }
 
-    /// The clients that ask anything.
+    /// The clients that have requests.
     pub(super) fn clients(&self) -> BTreeSet<usize> {
         self.requests.iter().map(|request| request.client).collect()
     }
 
-    /// Without what comes after a moment.
+    /// Without the events after `at_us`.
     pub(super) fn until(&self, at_us: u64) -> Self {
         let mut scenario = self.clone();
         scenario.faults.retain(|fault| fault.at_us <= at_us);
@@ -123,7 +124,7 @@ impl Scenario {
         scenario
     }
 
-    /// Without what comes before a moment.
+    /// Without the events before `at_us`.
     pub(super) fn since(&self, at_us: u64) -> Self {
         let mut scenario = self.clone();
         scenario.faults.retain(|fault| fault.at_us >= at_us);
@@ -131,7 +132,7 @@ impl Scenario {
         scenario
     }
 
-    /// When something befalls somebody, or is asked, or everything heals, in order.
+    /// The times of all faults and requests, and of healing, in ascending order.
     pub(super) fn event_times(&self) -> Vec<u64> {
         let faults = self.faults.iter().map(|fault| fault.at_us);
         let requests = self.requests.iter().map(|request| request.at_us);
@@ -139,7 +140,7 @@ impl Scenario {
         all.into_iter().collect()
     }
 
-    /// With everything from a moment on so much earlier.
+    /// With all events from `from_us` on moved earlier by `by_us`.
     pub(super) fn shifted_earlier(&self, from_us: u64, by_us: u64) -> Self {
         let mut scenario = self.clone();
         let faults = scenario.faults.iter_mut().map(|fault| &mut fault.at_us);
@@ -152,7 +153,7 @@ impl Scenario {
         scenario
     }
 
-    /// Without one node and what befell it. Those after it have other numbers then.
+    /// Without one node, its faults and its requests. The higher nodes are renumbered.
     pub(super) fn without_node(&self, removed: NodeId) -> Self {
         let mut scenario = self.clone();
         match removed.0 <= self.nodes {
@@ -183,32 +184,32 @@ impl Scenario {
         scenario.faults = self.faults.iter().filter_map(renumbered).collect();
         scenario.requests.retain(|request| request.node != removed);
         for request in &mut scenario.requests {
-            request.node = number(request.node).expect("what it was asked is gone");
+            request.node = number(request.node).expect("the requests to the removed node were dropped");
         }
         scenario
     }
 }
 
-/// A seed whose run can be written down and played with less in it.
+/// Records the run of a seed, and replays subsets of it.
 pub(super) struct Replayer<'a> {
     pub(super) campaign: &'a Campaign,
     pub(super) client_config: ClientConfig,
     config: SimConfig,
-    /// What the seed drew, without the faults.
+    /// The script that the seed generated, without the faults.
     script: Script,
-    /// The same of the ops, where they are none of registers.
+    /// The operations that it generated, for workloads other than registers.
     generated: GeneratedOps,
 }
 
 impl<'a> Replayer<'a> {
-    /// Runs a seed, and writes it down.
+    /// Runs a seed, and records it.
     pub(super) fn of(campaign: &'a Campaign, seed: u64) -> (Self, Scenario, RunResult) {
         let (client_config, mut config) = campaign.generate(seed);
         config.record = true;
         let mut run_result = campaign.run_and_check(&client_config, || {
             (campaign.system.run)(seed, &config, campaign.mutant, &client_config)
         });
-        let mut script = run_result.outcome.script.take().expect("it was to be recorded");
+        let mut script = run_result.outcome.script.take().expect("recording was enabled");
         let scenario = Scenario {
             seed_of: campaign.replay_command(seed),
             nodes: config.nodes,
@@ -238,10 +239,10 @@ impl<'a> Replayer<'a> {
         (replayer, scenario, run_result)
     }
 
-    /// Whether a scene is one of this seed; somebody may have changed its file.
+    /// Checks that a scenario fits this seed, because its file may have been edited.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// A description of the mismatch.
     pub(super) fn check(&self, scenario: &Scenario) -> Result<(), String> {
         let nodes = scenario.nodes.saturating_add(scenario.observers);
         let seed_nodes = self.script.clocks.len();
@@ -287,12 +288,12 @@ impl<'a> Replayer<'a> {
         Ok(())
     }
 
-    /// Plays a scene, with the planted bug of the campaign.
+    /// Replays a scenario with the campaign's mutant.
     pub(super) fn replay(&self, scenario: &Scenario) -> RunResult {
         self.replay_with(scenario, self.campaign.mutant)
     }
 
-    /// Plays a scene with a planted bug, or without any.
+    /// Replays a scenario with this mutant, or without one.
     pub(super) fn replay_with(&self, scenario: &Scenario, mutant: Option<&str>) -> RunResult {
         let script = self.script(scenario);
         let config = SimConfig {
@@ -332,7 +333,7 @@ impl<'a> Replayer<'a> {
     }
 }
 
-/// What the clients of a run asked, each of so many threads as one client.
+/// The requests of a register history. Each of the `threads` threads is one client.
 fn register_requests(history: &History, threads: usize) -> Vec<ScriptedRequest> {
     let request = |op: &Op| {
         let (write, in_place_of) = match op.action {
@@ -355,7 +356,8 @@ fn register_requests(history: &History, threads: usize) -> Vec<ScriptedRequest> 
     history.ops.iter().filter_map(request).collect()
 }
 
-/// The same of ops that are none of registers. What a client asks for in the end follows from what it is told, and is one request here.
+/// The requests of a workload other than registers. A client's final operations depend on its responses, so they count
+/// as one request.
 fn requests_of_invocations(invocations: &[Invocation]) -> Vec<ScriptedRequest> {
     let mut have_ended = BTreeSet::new();
     let request = |(number, invocation): (usize, &Invocation)| {

@@ -1,4 +1,4 @@
-//! Running many seeds, each in one thread, several at a time.
+//! Runs many seeds in parallel, each on one thread.
 
 use std::cell::Cell;
 use std::ops::Range;
@@ -22,44 +22,44 @@ use crate::config::unpromised;
 thread_local! {
     /// Where this thread last panicked.
     static LAST_PANIC: Cell<Option<String>> = const { Cell::new(None) };
-    /// Whether this thread simulates: a panic is then caught, and told as a finding.
+    /// Whether this thread is running a simulation, whose panics are caught and reported as findings.
     static SIMULATES: Cell<bool> = const { Cell::new(false) };
 }
 
-/// What all seeds of a hunt have in common.
+/// The settings that all seeds of a search share.
 #[derive(Clone)]
 pub struct Campaign {
     pub(super) system: SimulatedSystem,
     pub(super) mutant: Option<&'static str>,
-    /// What is simulated, but for what each seed draws itself.
+    /// The configuration of the simulation, except for the parts that each seed generates.
     pub config: SimConfig,
-    /// What the seeds do not draw.
+    /// The settings that are fixed instead of generated.
     pub(super) wanted: Wanted,
-    /// How many ops the clients of a run ask for in a second of virtual time, about.
+    /// The approximate number of operations that a run's clients invoke per second of virtual time.
     pub rate: u32,
-    /// Whether to go on after the first failing seed.
+    /// Whether to continue after the first failing seed.
     pub keep_going: bool,
-    /// How many seeds run at the same time; one per core where it is not said.
+    /// The number of seeds that run in parallel. The default is one per core.
     pub(crate) workers: Option<usize>,
 }
 
 /// How a seed failed.
 #[derive(Clone, Debug)]
 pub enum SeedFailure {
-    /// An invariant of the protocol was broken, or the healed cluster made no progress.
+    /// An invariant of the protocol was violated, or the healed cluster made no progress.
     Protocol(Failure),
-    /// A claim was broken.
+    /// A claim was violated.
     Claim(Box<Counterexample>),
 }
 
-/// A simulated run that is over.
+/// The result of a simulated run.
 pub(super) struct RunResult {
     pub(super) outcome: Outcome,
     pub(super) history: History,
-    /// Each op in words, and where it came from, where they are none of registers.
+    /// A description of each operation, for workloads other than registers.
     pub(super) texts: Vec<String>,
     pub(super) invocations: Vec<Invocation>,
-    /// How it failed, if it did; or why nobody knows.
+    /// How it failed, if it did, or why the result is unknown.
     pub(super) failure: Result<Option<SeedFailure>, String>,
 }
 
@@ -72,27 +72,27 @@ pub struct Caught {
     pub failure: SeedFailure,
     /// The run.
     pub outcome: Outcome,
-    /// How long it took from the start of the hunt, real time.
+    /// The real time from the start of the search until it failed.
     pub after: Duration,
 }
 
-/// A seed on whose history the checker came to no verdict.
+/// A seed for whose history the checker reached no verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UncheckedSeed {
     /// The seed.
     pub seed: u64,
-    /// Why.
+    /// Why there is no verdict.
     pub reason: String,
 }
 
-/// What a hunt over many seeds found.
+/// The result of a search over many seeds.
 #[derive(Clone, Debug, Default)]
 pub struct Finding {
     /// Seeds that were run.
     pub seeds: u64,
     /// Seeds that failed.
     pub failed: u64,
-    /// Seeds on whose history the checker came to no verdict.
+    /// Seeds for whose history the checker reached no verdict.
     pub undecided: u64,
     /// The lowest of these that was run, and why.
     pub without_verdict: Option<UncheckedSeed>,
@@ -104,24 +104,24 @@ pub struct Finding {
     pub real_seconds: f64,
     /// Time of all workers together, seconds.
     pub worker_seconds: f64,
-    /// Requests that got an answer.
+    /// Requests that got a response.
     pub answers: u64,
     /// Terms that had a leader.
     pub elections: u64,
-    /// Faults that struck.
+    /// Faults that were injected.
     pub faults: u64,
-    /// The events of the last run, where they were wanted.
+    /// The events of the last run, if a trace was requested.
     pub trace: Option<String>,
 }
 
-/// Is told how far a hunt has come.
+/// Receives the progress of a search.
 pub trait Watcher: Sync {
-    /// So many seeds are done, of which so many failed.
+    /// Reports that `done` seeds have completed, of which `failed` failed.
     fn seeds_done(&self, done: u64, failed: u64);
 }
 
 impl Campaign {
-    /// A campaign with the usual workload.
+    /// A campaign with the default workload.
     #[must_use]
     pub fn new(system: SimulatedSystem, mutant: Option<&'static str>) -> Self {
         let config = SimConfig {
@@ -139,7 +139,7 @@ impl Campaign {
         }
     }
 
-    /// The system, or the planted bug: `raft/commit-older-term`.
+    /// The name of the system or of the mutant, such as `raft/commit-older-term`.
     pub(super) fn subject(&self) -> String {
         let name = self.system.system.name();
         self.mutant
@@ -189,13 +189,13 @@ impl Campaign {
         command + &format!(" --seeds {seed}")
     }
 
-    /// How long each of `threads` clients pauses at most, so that together they make up the rate; but no longer than it
-    /// leaves the healed cluster time to answer.
+    /// The maximum think time with which `threads` clients reach the rate. It is capped so that the healed cluster has
+    /// time to respond.
     fn think_us_max(&self, threads: usize) -> u64 {
         (2 * 1_000_000 * threads as u64 / u64::from(self.rate)).min(self.config.liveness_us / 2)
     }
 
-    /// How many runs go on at the same time.
+    /// The number of parallel runs.
     pub(super) fn workers(&self) -> usize {
         let cores = || thread::available_parallelism().map_or(1, usize::from);
         self.workers.unwrap_or_else(cores).max(1)
@@ -209,7 +209,8 @@ impl Campaign {
         })
     }
 
-    /// Runs the most promising of some seeds in the place of this one, and learns from it. Returns which that was.
+    /// Runs the candidate with the highest score instead of `seed`, and records its coverage. Returns the seed that
+    /// ran.
     fn run_guided(&self, seed: u64, guide: &Mutex<Guide>) -> (u64, RunResult) {
         let guide = || guide.lock().expect("no worker panics while it holds the lock");
         let seeds = guide().candidates(seed);
@@ -231,7 +232,7 @@ impl Campaign {
         (seed, run_result)
     }
 
-    /// What a seed draws, as labels such as `nodes 3`.
+    /// The features that a seed generates, as labels such as `nodes 3`.
     fn features(&self, seed: u64) -> Vec<String> {
         let (client_config, config) = self.generate(seed);
         let mut features = features(seed, &config, client_config.threads);
@@ -243,7 +244,7 @@ impl Campaign {
         features
     }
 
-    /// What a seed draws of clients and cluster.
+    /// The configuration of the clients and of the cluster that a seed generates.
     pub(super) fn generate(&self, seed: u64) -> (ClientConfig, SimConfig) {
         let client_config = ClientConfig::generate(&self.system, &self.wanted, self.rate, seed);
         let config = SimConfig {
@@ -258,21 +259,21 @@ impl Campaign {
         (client_config, config)
     }
 
-    /// How many of so many nodes lie, if any do.
+    /// The number of Byzantine nodes in a cluster of this size, if that fault is enabled.
     fn traitors(&self, nodes: u16) -> u16 {
         let tolerated = (self.system.system.properties().byzantine_nodes_max)(nodes.into());
         let usual = u16::try_from(tolerated).unwrap_or(u16::MAX).max(1);
         self.wanted.traitors.unwrap_or(usual)
     }
 
-    /// That nothing is promised of the run of a seed, since more nodes lie than the system bears, if so.
+    /// Why no guarantee applies to the run of a seed, if it has more Byzantine nodes than the system tolerates.
     pub(super) fn unpromised(&self, seed: u64) -> Option<String> {
         let is_byzantine = self.config.nemesis.contains(&Nemesis::Traitor);
         let nodes = self.generate(seed).0.nodes;
         is_byzantine.then(|| unpromised(self.system.system, self.traitors(nodes).into(), nodes.into()))?
     }
 
-    /// Runs something on this thread, and judges it.
+    /// Runs a simulation on this thread, and checks its history.
     pub(super) fn run_and_check(
         &self,
         client_config: &ClientConfig,
@@ -311,7 +312,8 @@ impl Campaign {
     }
 }
 
-/// Runs the seeds in ascending order, until one fails or all are done. A guided campaign runs others in the place of most.
+/// Runs the seeds in ascending order, until one fails or all are done. A guided campaign replaces most with other
+/// seeds.
 pub fn hunt(campaign: &Campaign, seeds: Range<u64>, watcher: &impl Watcher) -> Finding {
     let started = Instant::now();
     let next = AtomicU64::new(seeds.start);
@@ -351,7 +353,8 @@ pub fn hunt(campaign: &Campaign, seeds: Range<u64>, watcher: &impl Watcher) -> F
     finding
 }
 
-/// Has panics of simulations noted, for the finding that each of them becomes, and all others told as ever.
+/// Installs a panic hook that records the location of a simulation's panic for its finding. Other panics are printed as
+/// usual.
 pub(super) fn record_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {

@@ -1,7 +1,8 @@
-//! What simulated nodes replicate: the objects of the bundled protocols, or registers that are kept in `kv` or `znodes`.
+//! The state machines of simulated nodes: the objects of the bundled protocols, or registers stored in `kv` or
+//! `znodes`.
 //!
-//! The clients of these two need sockets. So their state machines are given what those clients would send for each op on a register.
-//! Leases, sessions that end, and watches are not simulated.
+//! The clients of these two services need sockets, so the simulator applies the commands that they would send for each
+//! register operation. Leases, session expiry and watches are not simulated.
 
 use splitbrain_consensus::{StateMachine, Version};
 use splitbrain_kv::{self as kv, Kv};
@@ -10,10 +11,10 @@ use splitbrain_znodes::{self as znodes, Znodes};
 
 /// The state machine of a simulated node.
 pub(super) trait Replicated: StateMachine + Clone {
-    /// Whether it serves other workloads than registers.
+    /// Whether it serves workloads other than registers.
     const HAS_OBJECTS: bool;
 
-    /// What a node begins with, and the planted bug if that is left to the protocol.
+    /// The initial state of a node, and the mutant if it belongs to the protocol.
     fn initial_state(mutant: Option<&str>, applies_in_order: bool) -> (Self, Option<&str>);
 
     /// The protocol's name for a read mode of the system.
@@ -32,15 +33,16 @@ impl Replicated for Registers {
     }
 }
 
-/// A service in which registers can be kept.
+/// A service that can store registers.
 pub(super) trait Backend: StateMachine + Clone {
-    /// An empty one, with the planted bug of this name.
+    /// An empty service with the named mutant.
     fn empty(mutant: Option<&str>) -> Self;
     /// See [`Replicated::read_mode`].
     fn read_mode(name: &str) -> &str;
-    /// What a register holds, and the version of its write.
+    /// The value of a register, and the version of its write.
     fn get(&self, key: u64) -> Option<(i64, Version)>;
-    /// Stores a value by the command at `at`, where the register holds `from` or nothing is expected. Returns the version of the write.
+    /// Stores a value with the command at `at`, if the register holds `from` or `from` is `None`. Returns the version
+    /// of the write.
     fn put(&mut self, at: Version, key: u64, from: Option<i64>, value: i64) -> Option<Version>;
 }
 
@@ -155,7 +157,7 @@ impl Backend for Kv {
     }
 }
 
-/// The one session of all clients. It is there from the start, and no command has its version.
+/// The session that all clients share. It exists from the start, and no command has its version.
 const SESSION: Version = Version(0);
 
 fn znode(tree: &Znodes, key: u64) -> Option<(i64, znodes::Stat)> {
@@ -212,7 +214,7 @@ mod tests {
 
     use super::*;
 
-    /// Without versions, which each service counts in its own way.
+    /// The responses without their versions, which differ between services.
     fn responses<S: Replicated>(commands: &[Command]) -> Vec<(Option<i64>, bool)> {
         let (mut machine, _) = S::initial_state(None, true);
         let mut responses = Vec::new();

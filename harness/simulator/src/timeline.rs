@@ -1,4 +1,4 @@
-//! A small simulated run, told event by event.
+//! Prints a small simulated run event by event.
 
 use splitbrain_checker::history::{History, Op, Outcome};
 use splitbrain_consensus::NodeId;
@@ -9,7 +9,7 @@ use super::scenario::{Replayer, Scenario};
 use super::seeds::{RunResult, SeedFailure};
 use crate::output::{self, Table};
 
-/// Something that happened.
+/// One row of the timeline.
 struct TimelineEvent {
     from_us: u64,
     to_us: Option<u64>,
@@ -18,7 +18,7 @@ struct TimelineEvent {
     is_culprit: bool,
 }
 
-/// How the run of a scene went: what failed, and all that led to it.
+/// The failure of a scenario's run, and the events that led to it.
 pub(super) fn timeline(
     replayer: &Replayer<'_>,
     scenario: &Scenario,
@@ -114,7 +114,7 @@ fn events(replayer: &Replayer<'_>, scenario: &Scenario, run_result: &RunResult) 
     events
 }
 
-/// What a client asked, of whom, and what it got; `text` says it where that is none of registers.
+/// Describes an operation, its node and its outcome. `text` is its description for workloads other than registers.
 fn describe_op(history: &History, op: &Op, text: Option<&String>) -> String {
     let node = op
         .node
@@ -136,7 +136,7 @@ fn describe_op(history: &History, op: &Op, text: Option<&String>) -> String {
     }
 }
 
-/// Whom a fault strikes, and how.
+/// The target of a fault, and its effect.
 fn describe_fault(blow: &Blow) -> (String, String) {
     match blow {
         Blow::Crash(node) => (node.to_string(), "loses power".to_owned()),
@@ -161,7 +161,7 @@ fn describe_fault(blow: &Blow) -> (String, String) {
     }
 }
 
-/// Which messages are lost: `n1 hears nothing of n2 n3`.
+/// Describes the blocked links, such as `n1 drops messages from n2 n3`.
 fn describe_partition(pairs: &[(NodeId, NodeId)]) -> String {
     let mut receivers: Vec<NodeId> = pairs.iter().map(|(_, to)| *to).collect();
     receivers.sort_unstable();

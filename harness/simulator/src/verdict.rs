@@ -16,25 +16,25 @@ use crate::check::claims::groups;
 use crate::check::{JudgeOptions, RunHistory};
 use crate::units::Span;
 
-/// Simulated histories are short: a check that takes so long is stuck.
+/// Simulated histories are short, so a check that takes this long is stuck.
 const CHECK_TIME_LIMIT: Duration = Duration::from_secs(60);
 
-/// What the checker says of a simulated run.
+/// The checker's verdict on a simulated run.
 #[derive(Clone, Debug)]
 pub(super) enum Verdict {
     /// Every claim held.
     Valid,
-    /// A claim was broken.
+    /// A claim was violated.
     Invalid(Box<Counterexample>),
-    /// Nobody can tell.
+    /// The check was inconclusive.
     Unknown(String),
 }
 
-/// What the clients of a run saw, as it is told.
+/// The history of a run, with its verdict.
 pub(super) struct CheckedHistory {
-    /// Their ops, as far as they are like those of registers.
+    /// The operations, with the fields that they share with register operations.
     pub(super) history: History,
-    /// Each op in words, and where it came from, if they are others.
+    /// A description of each operation, for workloads other than registers.
     pub(super) texts: Vec<String>,
     pub(super) invocations: Vec<Invocation>,
     pub(super) verdict: Verdict,
@@ -43,7 +43,8 @@ pub(super) struct CheckedHistory {
 /// The name of the history in error messages.
 const NAME: &str = "the simulated history";
 
-/// The history of a recording. If it `is_checked`, that is against the claims of the read modes, or else against this `claim`.
+/// Builds the history of a recording. If `is_checked`, checks it against `claim`, or by default against the claims of
+/// the read modes.
 pub(super) fn check(
     recording: Recording,
     client_config: &ClientConfig,
@@ -162,7 +163,7 @@ mod tests {
     use super::super::{Campaign, named};
     use super::*;
 
-    /// So many events are judged at once.
+    /// The number of events between two checks.
     const BATCH_EVENTS: usize = 150;
 
     fn events(history: &History) -> Vec<Event> {
@@ -199,7 +200,7 @@ mod tests {
         events.into_iter().map(|(.., event)| event).collect()
     }
 
-    /// `run --stop-on-violation` judges a run while it goes on.
+    /// `run --stop-on-violation` checks a run while it is in progress.
     #[test]
     #[ignore = "slow; run make test-exhaustive"]
     fn a_part_of_a_history_has_a_violation_only_if_the_full_history_has_one() {

@@ -1,6 +1,6 @@
-//! What the clients of one simulated run ask for. It is drawn from the seed, so that over many seeds every read
-//! mode is put to the test alone as well as among others, on one hot key as well as on several ("swarm testing",
-//! Groce and others, ISSTA 2012).
+//! The client configuration of one simulated run. It is generated from the seed, so that over many seeds every read
+//! mode is tested both alone and with others, on one hot key and on several ("swarm testing", Groce et al., ISSTA
+//! 2012).
 
 use splitbrain_checker::history::VersionScope;
 use splitbrain_systems::{Asked, ReadModeInfo, System};
@@ -13,13 +13,13 @@ use crate::workload::{Mix, Random, WORKLOADS, Weights, Workload};
 
 /// Client threads for each node: a reader and another for each read mode of the largest system.
 const THREADS_PER_NODE: usize = 12;
-/// The choices of a client's patience.
+/// The choices for a client's timeout.
 const OP_TIMEOUTS_US: [u64; 3] = [100_000, 300_000, 1_000_000];
-/// A key is retired after so many ops.
+/// A key is retired after this many operations.
 const OPS_PER_KEY: u64 = 200;
-/// The choices of live keys.
+/// The choices for the number of live keys.
 const KEYS: [usize; 4] = [1, 2, 5, 5];
-/// The choices of weights, beside the default.
+/// The choices for the weights, in addition to the default.
 const WEIGHTS: [Weights; 3] = [
     Weights {
         read: 75,
@@ -38,41 +38,42 @@ const WEIGHTS: [Weights; 3] = [
     },
 ];
 
-/// The ops in a second of virtual time where nobody asks for another rate.
+/// The default number of operations per second of virtual time.
 pub const RATE_DEFAULT: u32 = 300;
 
-/// The choices of how many observers there are, of a system that has them.
+/// The choices for the number of observers, if the system supports them.
 const OBSERVERS: [u16; 3] = [0, 1, 2];
-/// One run in so many has clients that move from node to node, of a system whose sessions do.
+/// One run in this many has clients that move between nodes, if the system has sessions.
 const MOVES_ONE_IN: usize = 4;
 
-/// How long what was written may take to reach every node, where it need only be there in the end.
+/// How long a write may take to reach every node under eventual consistency.
 const CONVERGENCE_US: u64 = 10_000_000;
 
-/// What is not drawn from the seed, because somebody asked for it.
+/// The settings that the user has fixed, and that are therefore not generated from the seed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Wanted {
-    /// The workload, where it is another than registers.
+    /// The workload, unless it is registers.
     pub(super) workload: Option<&'static Workload>,
-    /// What its read modes are held to; none where it is of registers.
+    /// The claims that its read modes are checked against. It is empty for registers.
     pub(super) held_to: Vec<JudgedMode>,
-    /// How many voters.
+    /// The number of voters.
     pub(super) nodes: Option<u16>,
-    /// How many observers.
+    /// The number of observers.
     pub(super) observers: Option<u16>,
-    /// The read modes; drawn where there is none.
+    /// The read modes. They are generated if this is empty.
     pub(super) read_modes: Vec<&'static ReadModeInfo>,
-    /// How many nodes lie, where some do; as many as the system bears, and at least one, where nobody says.
+    /// The number of Byzantine nodes, if that fault is enabled. The default is as many as the system tolerates, and at
+    /// least one.
     pub(super) traitors: Option<u16>,
-    /// Whether read modes are left out that trust all nodes, since some lie.
+    /// Whether read modes that trust all nodes are omitted, because some nodes are Byzantine.
     pub(super) has_liars: bool,
-    /// What to judge them by, instead of their claims.
+    /// The model to check the read modes against, instead of their claims.
     pub(super) claim: Option<&'static str>,
 }
 
 impl Wanted {
-    /// How many voters a cluster may have where nobody says, one choice as likely as another: as many as bear the liars that were asked
-    /// for, if the system bears any.
+    /// The default choices for the number of voters, which are equally likely. They tolerate the requested number of
+    /// Byzantine nodes, if the system can.
     pub(super) fn sizes(&self, system: &dyn System) -> Vec<u16> {
         let usual = system.properties().simulated_voters;
         let traitors = usize::from(self.traitors.unwrap_or(0));
@@ -87,31 +88,31 @@ impl Wanted {
     }
 }
 
-/// The clients of one run, before they start.
+/// The configuration of one run's clients.
 #[derive(Clone, Debug)]
 pub(super) struct ClientConfig {
     pub(super) nodes: u16,
     pub(super) observers: u16,
     /// Whether clients move from node to node.
     pub(super) moves: bool,
-    /// Whether clients have sessions, which go on where they connect anew.
+    /// Whether clients have sessions, which continue when they reconnect.
     pub(super) has_sessions: bool,
-    /// What the versions in its answers count.
+    /// The scope of the versions in responses.
     pub(super) versions: VersionScope,
     pub(super) read_modes: Vec<&'static ReadModeInfo>,
-    /// What each of them is held to, where the workload is another than registers.
+    /// The claim that each is checked against, for workloads other than registers.
     pub(super) claims: Vec<String>,
     pub(super) workload: &'static Workload,
     pub(super) mix: Mix,
     pub(super) threads: usize,
-    /// How long a client waits for an answer. One that gives up early is soon back to see what a new leader does.
+    /// How long a client waits for a response. With a short timeout, it soon observes a new leader.
     pub(super) op_timeout_us: u64,
     /// Settings of the system.
     pub(super) options: Vec<(String, String)>,
 }
 
 impl ClientConfig {
-    /// Draws one for a run of so many ops a second of virtual time.
+    /// Generates the configuration of a run with `rate` operations per second of virtual time.
     pub(super) fn generate(simulated: &SimulatedSystem, wanted: &Wanted, rate: u32, seed: u64) -> Self {
         let mut random = Random::new(seed, "workbench");
         let options = (simulated.generate_options)(&mut random, rate);
@@ -183,7 +184,7 @@ impl ClientConfig {
         self.read_modes.iter().map(|mode| mode.name.to_owned()).collect()
     }
 
-    /// How long the last ops wait for what was written before.
+    /// How long the final operations wait for earlier writes to propagate.
     pub(super) fn convergence_us(&self) -> u64 {
         match self
             .claims
