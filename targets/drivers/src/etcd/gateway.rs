@@ -208,7 +208,7 @@ impl GatewayResponse {
     }
 
     /// What a transaction came to that was a part of this one; this one itself, where it had none.
-    pub(super) fn innermost_txn(mut self) -> Self {
+    pub(super) fn nested_txn(mut self) -> Self {
         let inner = self
             .responses
             .first_mut()

@@ -168,7 +168,7 @@ impl EtcdConn {
                     let value = key.integer().map_err(malformed)?;
                     return Ok(Content::Number(value));
                 }
-                response = response.innermost_txn();
+                response = response.nested_txn();
             }
         }
     }
