@@ -29,7 +29,7 @@ use crate::status::{NodeStatus, StatusError};
 use crate::stream::Stream;
 use crate::transcript;
 
-/// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
+/// The size limit of a response. A register's is a few hundred bytes, but a set's can be large.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// The action of a system that implements the request `transfer_leadership`.
@@ -158,7 +158,7 @@ impl Driver for Over {
     }
 }
 
-/// What the answer to a request of a kind may be. An answer of another kind says nothing certain.
+/// Whether `reply` has a type that is valid for `request`. A response of another type leaves the outcome unknown.
 fn is_response_to(request: &RequestBody<'_>, reply: &ReplyBody) -> bool {
     matches!(
         (request, reply),
@@ -189,7 +189,7 @@ pub(crate) fn decode_response(line: &[u8], body: &RequestBody<'_>, msg_id: u64) 
         return Ok(None);
     }
     let mut reply = reply.map_err(|error| invalid(format!("{error} in `{}`", transcript::excerpt(line))))?;
-    // Maelstrom's way to say that a register holds nothing. That is an observation, and may be a false one.
+    // This is how Maelstrom reports an empty register. It is an observation, and may be incorrect.
     if let (RequestBody::Read { .. }, ReplyBody::Error { code, .. }) = (body, &reply.body)
         && *code == ErrorCode::KEY_DOES_NOT_EXIST
     {
@@ -267,8 +267,8 @@ impl ClientConn {
         })
     }
 
-    /// Whether the node is known to have closed the connection, as when it was killed between two calls. What is
-    /// found out before the request leaves keeps its op from being `info`.
+    /// Whether the node is known to have closed the connection, for example because it was killed between two calls.
+    /// Detecting that before the request is sent keeps the operation from being `info`.
     fn is_closed(&mut self) -> bool {
         let mut bytes = [0; 256];
         match self.stream.read_ready(&mut bytes) {
@@ -305,7 +305,7 @@ impl ClientConn {
         self.stream.send(&self.line).await
     }
 
-    /// The answer to the last request. Cancel safe: bytes received stay in the buffer.
+    /// The response to the last request. It is cancel safe: received bytes stay in the buffer.
     async fn receive(&mut self, body: &RequestBody<'_>) -> io::Result<Reply> {
         loop {
             while let Some(line) = self.received.next_line() {
@@ -342,7 +342,7 @@ impl Connection for ClientConn {
             )),
             Ok(Err(error)) => Err((ErrorCode::CRASH, format!("the connection was lost: {error}"))),
             Ok(Ok(())) => match timeout_at(deadline, self.receive(&call.body)).await {
-                // The whole request has left: a late answer will be told by its number.
+                // The request was sent completely, so a late response is recognized by its ID.
                 Err(_) => {
                     (self.usable, self.timed_out) = (true, Some(request_type(&call.body)));
                     Err((ErrorCode::TIMEOUT, "no response before the timeout".to_owned()))
@@ -464,7 +464,7 @@ pub(crate) async fn leaderless_status(
     };
     let version = |name: &str| fields.get(name).and_then(Value::as_u64).map(Version);
     let applied = version("applied");
-    // A digest says something of a version only.
+    // A digest is meaningful only with a version.
     let digest = fields.get("digest").filter(|_| applied.is_some());
     Ok(NodeStatus {
         committed: version("committed").unwrap_or_default(),
@@ -504,7 +504,7 @@ pub async fn change_members(
         .map(|_| ())
 }
 
-/// The answer to one request on a connection made for it, unless it is an error.
+/// Sends one request on a new connection, and returns the response unless it is an error.
 async fn request_once(
     addr: SocketAddr,
     node: NodeId,
@@ -538,7 +538,7 @@ mod tests {
 
     use super::*;
 
-    /// What is told of a node that answers by this body.
+    /// The status of a node that responds with this body.
     async fn status_of(body: &str) -> Result<NodeStatus, StatusError> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();

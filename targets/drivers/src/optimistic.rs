@@ -12,10 +12,10 @@ use tokio::time::Instant;
 
 use crate::client::{MALFORMED, UNAUTHORIZED, malformed};
 
-/// Why there is no answer, and what that says of the request.
+/// Why a request failed. The code determines whether it may have taken effect.
 pub(crate) type RequestError = (ErrorCode, String);
 
-/// The same, where only reads had left: then nothing can have had an effect.
+/// Makes an error definite, for an operation that has sent only reads and so cannot have taken effect.
 pub(crate) fn without_effect((code, text): RequestError) -> RequestError {
     match code {
         MALFORMED | UNAUTHORIZED => (code, text),
@@ -26,9 +26,9 @@ pub(crate) fn without_effect((code, text): RequestError) -> RequestError {
 /// An object as it was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Versioned<V> {
-    /// What it held.
+    /// Its content.
     pub(crate) content: Content,
-    /// What the store tells this content from all others by that the object had or will have.
+    /// The version, which distinguishes this content from all earlier and later ones of the object.
     pub(crate) version: V,
 }
 
@@ -37,13 +37,14 @@ pub(crate) trait Store {
     /// A version.
     type Version;
 
-    /// What these objects held at one moment, which may be past.
+    /// Reads a consistent snapshot of these objects, which may be stale.
     async fn read_snapshot(
         &mut self,
         objects: &[Object],
     ) -> Result<Vec<Versioned<Self::Version>>, RequestError>;
 
-    /// Writes what differs in `after`, if each object is still of the version that was read. Returns whether it did.
+    /// Writes the objects that differ in `after`, if each object still has the version that was read. Returns whether
+    /// it did.
     async fn replace(
         &mut self,
         objects: &[Object],
@@ -52,7 +53,7 @@ pub(crate) trait Store {
     ) -> Result<bool, RequestError>;
 }
 
-/// Carries a request out. What only reads is answered by the first look.
+/// Executes a request. A read-only one is served from the first snapshot.
 pub(crate) async fn serve(
     store: &mut impl Store,
     Asked { steps, form }: &Asked,
@@ -80,7 +81,7 @@ pub(crate) async fn serve(
         if is_done {
             return Ok(ReplyBody::Other(form.answer(results)));
         }
-        // A try that ended too late would leave its outcome unknown.
+        // An attempt that missed the deadline would have an unknown outcome.
         if Instant::now() + started.elapsed() > deadline {
             let text = "too many conflicts with concurrent updates to the same objects";
             return Ok(ReplyBody::error(ErrorCode::TXN_CONFLICT, text));
@@ -88,7 +89,7 @@ pub(crate) async fn serve(
     }
 }
 
-/// The objects that the steps are about, each once. `None` where one depends on the version at which it is carried out.
+/// The distinct objects that the steps access. It is `None` if a step depends on the version at which it is executed.
 fn touched(steps: &[Step]) -> Option<Vec<Object>> {
     let object = |step: &Step| match step {
         Step::Read(object)
@@ -110,7 +111,7 @@ pub(crate) fn name(Object { kind, key }: &Object) -> String {
     format!("{kind:?}-{key}")
 }
 
-/// What an object holds, as the store keeps it.
+/// Encodes the content of an object for the store.
 pub(crate) fn encode(content: &Content) -> String {
     match content {
         Content::Nothing => String::new(),
@@ -122,11 +123,11 @@ pub(crate) fn encode(content: &Content) -> String {
             }
             text
         }
-        Content::Changes(_) | Content::Held(..) => unreachable!("whoever asks for these is refused before"),
+        Content::Changes(_) | Content::Held(..) => unreachable!("requests for these are rejected earlier"),
     }
 }
 
-/// What the store keeps, as what an object holds.
+/// Decodes the content of an object from the store.
 pub(crate) fn decode(text: &[u8]) -> Result<Content, RequestError> {
     let content = str::from_utf8(text).ok().and_then(|text| {
         Some(match text.strip_suffix(',') {
@@ -153,7 +154,8 @@ mod tests {
 
     use super::*;
 
-    /// One number. Others change it before the first writes, and then `ends` says how a write ends.
+    /// A store of one number. Concurrent updates precede the first `others` writes, and `ends` is the result of each
+    /// write.
     struct Number {
         value: i64,
         others: u32,

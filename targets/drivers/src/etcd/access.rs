@@ -11,8 +11,8 @@ use crate::connector::Connector;
 use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 
-/// The token that a member issued, if any. Its clients share it, because a login costs a bcrypt hash and needs a quorum. Whoever
-/// logs in holds the lock.
+/// The token that a member issued, if any. Its clients share it, because a login costs a bcrypt hash and needs a
+/// quorum. The client that logs in holds the lock.
 pub(super) type Token = Arc<tokio::sync::Mutex<Option<String>>>;
 
 #[derive(Clone, Debug, Default)]

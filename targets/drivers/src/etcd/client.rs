@@ -26,7 +26,7 @@ use crate::optimistic::{RequestError, without_effect};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
 
-/// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
+/// The size limit of a response. A register's is a few hundred bytes, but a set's can be large.
 pub(super) const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// A connection to one member.
@@ -40,9 +40,9 @@ pub(super) struct EtcdConn {
     pub(super) addr: SocketAddr,
     dest: NodeId,
     usable: bool,
-    /// When the present call is to end.
+    /// The deadline of the current call.
     pub(super) deadline: Instant,
-    /// The term of the last answer.
+    /// The term of the last response.
     term: u64,
     /// The changes that it watches, on a connection of their own.
     pub(super) watch: Option<Watch>,
@@ -265,7 +265,7 @@ pub(super) async fn status(access: &Access, of: Endpoint) -> Result<NodeStatus, 
         leader: (role == Role::Leader).then_some(node),
         committed: Version(response.raft_index),
         applied: Version(response.raft_applied_index),
-        // A member does not tell what it has logged beyond what is committed.
+        // A member does not report its uncommitted log entries.
         last: Version(response.raft_index),
         catch_up: CatchUp::None,
         incarnation: None,

@@ -16,14 +16,14 @@ use crate::padding::Padding;
 pub(super) const EXPIRED: ErrorCode = ErrorCode(u16::MAX - 3);
 pub(super) const CHECK_ACCOUNT: &str = "check `user` and `password` in [client]";
 
-/// A request: where to post what.
+/// A request, as the path and the body of a POST.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Post {
     pub(super) path: &'static str,
     pub(super) body: Value,
 }
 
-/// Where a member says how it stands.
+/// The request for a member's status.
 pub(super) fn status() -> Post {
     Post {
         path: "/v3/maintenance/status",
@@ -31,7 +31,7 @@ pub(super) fn status() -> Post {
     }
 }
 
-/// A key or a value, as the gateway takes it.
+/// Encodes a key or a value for the gateway.
 pub(super) fn text(text: impl AsRef<[u8]>) -> String {
     STANDARD.encode(text)
 }
@@ -41,12 +41,12 @@ pub(super) fn put(key: &str, value: impl AsRef<[u8]>) -> Value {
     json!({ "key": text(key), "value": text(value) })
 }
 
-/// That a key is still of this revision; of 0, where it is not there.
+/// A comparison of a key's revision. Revision 0 means that the key does not exist.
 pub(super) fn is_of(key: impl AsRef<[u8]>, revision: u64) -> Value {
     json!({ "key": text(key), "target": "MOD", "result": "EQUAL", "mod_revision": revision.to_string() })
 }
 
-/// Does `success` if all of `compare` holds, else `failure`; all of it at one moment.
+/// A transaction that atomically executes `success` if all of `compare` holds, and `failure` otherwise.
 pub(super) fn txn(compare: &[Value], success: &[Value], failure: &[Value]) -> Post {
     let body = json!({ "compare": compare, "success": success, "failure": failure });
     Post {
@@ -55,7 +55,7 @@ pub(super) fn txn(compare: &[Value], success: &[Value], failure: &[Value]) -> Po
     }
 }
 
-/// The request that does this to a register; `None` where it is about none.
+/// The request for a register operation, or `None` for any other.
 pub(super) fn post(body: &RequestBody<'_>, padding: Padding) -> Option<Post> {
     let register = |key: u64| text(format!("r{key}"));
     let put = |key: u64, value: i64| put(&format!("r{key}"), padding.encode(value));
@@ -83,7 +83,7 @@ pub(super) fn post(body: &RequestBody<'_>, padding: Padding) -> Option<Post> {
     Some(Post { path, body })
 }
 
-/// An answer, as far as it matters here.
+/// The fields of a response that the driver uses.
 #[derive(Debug, Default, Deserialize)]
 pub(super) struct GatewayResponse {
     #[serde(default)]
@@ -110,7 +110,7 @@ pub(super) struct GatewayResponse {
     pub(super) deleted: u64,
     /// The only message of a streamed response.
     pub(super) result: Option<Box<GatewayResponse>>,
-    /// The leader's id; 0 where the member knows none.
+    /// The leader's ID, or 0 if the member knows none.
     #[serde(default, deserialize_with = "number")]
     pub(super) leader: u64,
     #[serde(default, rename = "raftIndex", deserialize_with = "number")]
@@ -129,22 +129,22 @@ pub(super) struct Header {
     pub(super) raft_term: u64,
 }
 
-/// A key with what it holds.
+/// A key and its value.
 #[derive(Debug, Deserialize)]
 pub(super) struct KeyValue {
     #[serde(default, deserialize_with = "bytes")]
     pub(super) key: Vec<u8>,
     #[serde(default, deserialize_with = "bytes")]
     pub(super) value: Vec<u8>,
-    /// The revision at which it came to be there.
+    /// The revision at which it was created.
     #[serde(default, deserialize_with = "number")]
     pub(super) create_revision: u64,
-    /// That of its last write.
+    /// The revision of its last write.
     #[serde(default, deserialize_with = "number")]
     pub(super) mod_revision: u64,
 }
 
-/// What one request of a transaction came to.
+/// The result of one request of a transaction.
 #[derive(Debug, Default, Deserialize)]
 struct Inner {
     response_range: Option<Range>,
@@ -177,7 +177,7 @@ impl KeyValue {
         Ok((self.integer()?, Version(self.mod_revision)))
     }
 
-    /// The value, where it is an integer.
+    /// The value as an integer.
     pub(super) fn integer(&self) -> Result<i64, String> {
         let parsed = str::from_utf8(&self.value)
             .ok()
@@ -198,7 +198,7 @@ impl GatewayResponse {
         }
     }
 
-    /// What each range of a transaction found.
+    /// The result of each range request of a transaction.
     pub(super) fn ranges(self) -> impl Iterator<Item = Vec<KeyValue>> {
         let ranges = self
             .responses
@@ -207,7 +207,7 @@ impl GatewayResponse {
         ranges.map(|range| range.kvs)
     }
 
-    /// What a transaction came to that was a part of this one; this one itself, where it had none.
+    /// The response of the nested transaction, or this response if there is none.
     pub(super) fn nested_txn(mut self) -> Self {
         let inner = self
             .responses
@@ -216,7 +216,7 @@ impl GatewayResponse {
         inner.map_or(self, |inner| *inner)
     }
 
-    /// What the answer to `request` says, in the words of the client protocol.
+    /// Translates the response to `request` into the client protocol.
     ///
     /// # Errors
     /// If a value in it cannot be read.
@@ -257,8 +257,8 @@ impl GatewayResponse {
     }
 }
 
-/// What an answer that is no success says of the request: only that it could not be understood, or that there is no such
-/// request, is certain. All else may be the answer of a member that has proposed it, and lost sight of it.
+/// The error for an unsuccessful response. It is definite only if the request was invalid or does not exist. Any other
+/// error may come from a member that has already proposed the request.
 pub(super) fn failure(status: u16, body: &[u8]) -> (ErrorCode, String) {
     #[derive(Deserialize)]
     struct Problem {
@@ -361,7 +361,7 @@ mod tests {
             panic!("it did not fail")
         };
         assert_eq!(code, ErrorCode::KEY_DOES_NOT_EXIST);
-        // That it tells nothing is not that there is nothing.
+        // A response without a result does not mean that the key is missing.
         let silent: GatewayResponse = serde_json::from_str(&format!("{{{header}}}")).unwrap();
         assert!(silent.reply(&CAS).is_err());
     }

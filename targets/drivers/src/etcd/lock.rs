@@ -19,7 +19,7 @@ fn is_held() -> ReplyBody {
 }
 
 impl EtcdConn {
-    /// Takes the lock if nobody holds it, until it is released or the lease is over. The token is the revision.
+    /// Acquires the lock if it is free, until it is released or the lease expires. The token is the revision.
     pub(super) async fn acquire(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         let lock = name(body)?;
         let find = Post {
@@ -29,7 +29,7 @@ impl EtcdConn {
         if !self.exchange(find).await.map_err(without_effect)?.kvs.is_empty() {
             return Ok(is_held());
         }
-        // Leases are counted in seconds. One that is longer than was asked for protects as well.
+        // Leases are in seconds. Rounding up is safe, because a longer lease also protects the holder.
         let seconds = (integer(body, "lease_ms")?.max(1) as u64).div_ceil(1000);
         let grant = Post {
             path: "/v3/lease/grant",
@@ -54,12 +54,12 @@ impl EtcdConn {
             path: "/v3/lease/revoke",
             body: json!({ "ID": lease }),
         };
-        // Without any key it does nothing, and ends by itself if this fails.
+        // A lease without a key has no effect, and expires if this request fails.
         let _ = self.exchange(revoke).await;
         Ok(is_held())
     }
 
-    /// Gives the lock back, if this token still holds it.
+    /// Releases the lock, if this token still holds it.
     pub(super) async fn release(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         let (lock, token) = (name(body)?, integer(body, "token")?.max(1) as u64);
         let remove = json!({ "requestDeleteRange": { "key": text(&lock) } });

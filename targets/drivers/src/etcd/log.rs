@@ -10,7 +10,7 @@ use super::gateway::{KeyValue, Post, is_of, put, text, txn};
 use crate::client::malformed;
 use crate::optimistic::{RequestError, without_effect};
 
-/// How many messages of each log a poll brings.
+/// The maximum number of messages that a poll returns for each log.
 const POLLED_MAX: usize = 100;
 
 /// Written with each message of a log, so that its revision is the last offset.
@@ -45,7 +45,7 @@ impl EtcdConn {
         }
     }
 
-    /// What these logs hold from these offsets on: 0, or what comes behind a message.
+    /// Reads these logs from these offsets. Each offset is 0, or the position after a message.
     pub(super) async fn poll(
         &mut self,
         logs: &[(String, u64)],

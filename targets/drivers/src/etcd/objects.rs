@@ -16,16 +16,16 @@ use crate::client::malformed;
 use crate::key_access::KeyAccess;
 use crate::optimistic::{self, RequestError, Store, Versioned, decode, encode, name, without_effect};
 
-/// The elements of the set and of the queue are below these, up to the key that follows all that begin so.
+/// The key ranges of the set and of the queue: a prefix, and the first key after all keys with that prefix.
 const SET: [&str; 2] = ["set/", "set0"];
 const QUEUE: [&str; 2] = ["queue/", "queue0"];
-/// Of so many elements the first that is still there is taken.
+/// The number of elements that a dequeue reads. It removes the first that still exists.
 const FOUND_MAX: usize = 16;
-/// Written for its revisions.
+/// A key that is written only to obtain revisions.
 const IDS: &str = "ids";
 
 impl EtcdConn {
-    /// Answers a request of these fields.
+    /// Executes the request with these fields.
     pub(super) async fn serve(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         match body.get("type").and_then(Value::as_str) {
             Some("acquire") => return self.acquire(body).await,
@@ -126,12 +126,12 @@ impl EtcdConn {
         elements.map(Content::List).ok_or_else(invalid)
     }
 
-    /// A write of its own has a revision of its own.
+    /// Each write has a unique revision.
     async fn new_id(&mut self) -> Result<Content, RequestError> {
         Ok(Content::Number(self.put(IDS, "").await? as i64))
     }
 
-    /// Makes a key that nobody has made before. Its name is the time, so that it seldom meets another.
+    /// Creates a new key. Its name is the current time, so that collisions are rare.
     async fn enqueue(&mut self, value: i64) -> Result<Content, RequestError> {
         loop {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -147,7 +147,8 @@ impl EtcdConn {
         }
     }
 
-    /// Removes the first key that is still there, of those that were found. All before them were gone then, and none comes back.
+    /// Removes the first key that still exists, among those that were read. All earlier keys had been deleted by then,
+    /// and none is created again.
     pub(super) async fn dequeue(&mut self) -> Result<Content, RequestError> {
         let [first, end] = QUEUE.map(text);
         let find = json!({ "requestRange": {
@@ -173,7 +174,7 @@ impl EtcdConn {
         }
     }
 
-    /// Stores a value, and tells at which revision.
+    /// Stores a value, and returns the revision of the write.
     pub(super) async fn put(&mut self, key: &str, value: &str) -> Result<u64, RequestError> {
         let post = Post {
             path: "/v3/kv/put",
@@ -183,8 +184,8 @@ impl EtcdConn {
     }
 }
 
-/// Deletes the first of these keys that is still there; where none is, does `otherwise`. Clients that take at the same time then
-/// do not wait for each other.
+/// Deletes the first of these keys that still exists, or executes `otherwise` if none does. Concurrent dequeues
+/// therefore do not wait for each other.
 fn take_first(found: &[KeyValue], otherwise: &Value) -> Post {
     let remove = |key: &KeyValue| json!({ "requestDeleteRange": { "key": text(&key.key) } });
     let exists = |key: &KeyValue| is_of(&key.key, key.mod_revision);
@@ -197,7 +198,7 @@ fn take_first(found: &[KeyValue], otherwise: &Value) -> Post {
     txn(&[exists(first)], &[remove(first)], &[on_failure])
 }
 
-/// Objects that are a key each. A revision tells what a key holds from all that it ever held.
+/// Objects that are stored as one key each. A revision uniquely identifies a value of a key.
 struct Keys<'a> {
     conn: &'a mut EtcdConn,
     is_serializable: bool,

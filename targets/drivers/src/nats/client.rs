@@ -24,10 +24,10 @@ use crate::padding::Padding;
 use crate::stream::Stream;
 use crate::{tls, transcript};
 
-/// Whoever connects subscribes to all that is below it, and to no more.
+/// The prefix of the reply subjects. A client subscribes only to subjects below it.
 const INBOX: &str = "_INBOX.splitbrain";
 
-/// What a server tells of itself.
+/// The fields of a server's `INFO` message.
 #[derive(Debug, Deserialize)]
 struct Info {
     server_id: String,
@@ -54,15 +54,15 @@ pub(super) struct NatsConn {
     awaited: u64,
     late: Late<()>,
     usable: bool,
-    /// Whether all was sent of what was last begun: else the server takes what follows for the rest.
+    /// Whether the last write was complete. Otherwise the server would parse the next bytes as its remainder.
     is_fully_sent: bool,
     dest: NodeId,
     pub(super) server_name: String,
     pub(super) key_prefix: String,
     pub(super) padding: Padding,
-    /// On how many servers a stream is kept.
+    /// The number of replicas of a stream.
     pub(super) replicas: usize,
-    /// When the present call is to end.
+    /// The deadline of the current call.
     pub(super) deadline: Instant,
 }
 
@@ -111,9 +111,9 @@ impl NatsConn {
             .strip_prefix(CLUSTER)
             .and_then(|count| count.parse().ok());
         conn.replicas = driver.replicas.or(replicas).unwrap_or(1);
-        // Servers number their clients, each for itself, and pass messages on to each other.
+        // Client IDs are unique only within a server, and servers forward messages to each other.
         conn.inbox = format!("{INBOX}.{}.{}", info.server_id, info.client_id);
-        // With headers, a server reports that nobody serves a subject.
+        // With headers, a server reports that a subject has no responders.
         let mut options =
             json!({"verbose": false, "headers": true, "no_responders": true, "name": "splitbrain"});
         if let Some((user, password)) = &driver.login {
@@ -138,13 +138,13 @@ impl NatsConn {
         }
     }
 
-    /// Publishes a request and awaits its answer. Only one that nobody was there to take certainly had no effect.
+    /// Publishes a request and awaits its response. A published request fails definitely only if it had no responders.
     pub(super) async fn request(&mut self, subject: &str, payload: &[u8]) -> Result<Vec<u8>, RequestError> {
         let mut responses = self.request_all(subject, &[payload]).await?;
         Ok(responses.pop().unwrap_or_default())
     }
 
-    /// Publishes requests of one kind at once, and awaits all their answers, which come in the order of the requests.
+    /// Publishes several requests to one subject at once, and returns their responses in the order of the requests.
     pub(super) async fn request_all(
         &mut self,
         subject: &str,
@@ -182,7 +182,8 @@ impl NatsConn {
         }
     }
 
-    /// Sends `count` requests, the first of which has the number `first`, and awaits their answers; `None` if nobody serves them.
+    /// Sends `count` requests, numbered from `first`, and awaits their responses. Returns `None` if there are no
+    /// responders.
     async fn exchange(
         &mut self,
         requests: &[u8],
@@ -225,8 +226,8 @@ impl NatsConn {
         Ok(())
     }
 
-    /// The next thing that the server says, but for its questions whether somebody is there, which are answered. May be given up at any
-    /// moment: what has arrived is kept.
+    /// The server's next message. It responds to a `PING` instead of returning it. It is cancel safe: received bytes
+    /// stay in the buffer.
     async fn receive(&mut self) -> io::Result<ServerMessage> {
         loop {
             let parsed =

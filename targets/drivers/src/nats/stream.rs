@@ -22,19 +22,20 @@ use crate::status::StatusError;
 
 /// The stream that has all logs.
 pub(super) const STREAM: &str = "LOGS";
-/// A log is the subject below this that has its name.
+/// The subject prefix. Each log is the subject with its name below it.
 const SUBJECT: &str = "log";
-/// How many messages of each log a poll brings: each takes a request, and so many round trips are made at most.
+/// The maximum number of messages that a poll returns for each log. Each takes a request, so this also limits the round
+/// trips.
 const POLLED_MAX: usize = 10;
-/// By which a server says that a stream has no such message.
+/// The error code for a message that the stream does not have.
 const NO_MESSAGE: u32 = 10_037;
 
-/// An answer of JetStream's own.
+/// A response of the JetStream API.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct ApiResponse {
     error: Option<Problem>,
-    /// Where a message was put that was sent.
+    /// The sequence number of a published message.
     seq: u64,
     message: Option<Message>,
     cluster: Option<Placement>,
@@ -55,7 +56,7 @@ struct Message {
     data: String,
 }
 
-/// The servers that keep a stream.
+/// The servers that store a stream.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Placement {
@@ -87,7 +88,7 @@ struct State {
 }
 
 impl NatsConn {
-    /// Answers a request of these fields.
+    /// Executes the request with these fields.
     pub(super) async fn serve(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         let asked = match forms::asked(body) {
             Ok(asked) => asked,
@@ -125,13 +126,13 @@ impl NatsConn {
         let response: ApiResponse = read(&self.request(&subject, payload.as_bytes()).await?)?;
         match response.error {
             None => Ok(Content::Number(response.seq.cast_signed())),
-            // It may have been proposed before something went wrong.
+            // It may have been proposed before the error occurred.
             Some(problem) => Err((ErrorCode::CRASH, problem.description)),
         }
     }
 
-    /// What these logs hold from these offsets on. Each round brings the next message of every log that has one, and a poll that has
-    /// brought something ends before it could be too late.
+    /// Reads these logs from these offsets. Each round fetches the next message of every log that has one. A poll that
+    /// has fetched a message ends early rather than risk its deadline.
     async fn poll(&mut self, logs: &[(String, u64)]) -> Result<ReplyBody, RequestError> {
         let half = Instant::now() + self.deadline.saturating_duration_since(Instant::now()) / 2;
         let mut polled: Vec<Vec<Value>> = vec![Vec::new(); logs.len()];
@@ -159,7 +160,7 @@ impl NatsConn {
         Ok(ReplyBody::Other(response.into_iter().collect()))
     }
 
-    /// The first message of each of these logs, which are told by their place in `logs`, at an offset or behind it.
+    /// The first message at or after an offset, for each of these logs. A log is identified by its index in `logs`.
     async fn next_of(
         &mut self,
         logs: &[(String, u64)],
@@ -177,7 +178,7 @@ impl NatsConn {
             let response: ApiResponse = read(response)?;
             match (response.message, response.error) {
                 (Some(message), _) => Ok(Some(message)),
-                // A stream that is gone is no empty log: nobody can say what that holds.
+                // A missing stream is not an empty log: its content is unknown.
                 (None, Some(problem)) if problem.err_code == NO_MESSAGE => Ok(None),
                 (None, problem) => Err((ErrorCode::CRASH, problem.unwrap_or_default().description)),
             }
@@ -195,7 +196,7 @@ impl NatsConn {
         }
     }
 
-    /// Makes the stream. Asked again for the same, a server says that it is there.
+    /// Creates the stream. Repeating the request with the same configuration succeeds.
     async fn create_stream(&mut self) -> Result<(), RequestError> {
         let stream = json!({
             "name": self.stream(),
@@ -213,7 +214,7 @@ impl NatsConn {
     }
 }
 
-/// Makes the stream of a new cluster. It is never made again: a stream that vanishes has lost what it held.
+/// Creates the stream of a new cluster. It is never created again, because a stream that disappears has lost its data.
 pub(crate) async fn prepare(driver: &Nats, at: Endpoint) -> Result<(), StatusError> {
     let mut conn = NatsConn::connect(driver, at).await?;
     conn.deadline = Instant::now() + at.timeout;
@@ -247,7 +248,8 @@ fn read<T: DeserializeOwned>(response: &[u8]) -> Result<T, RequestError> {
     })
 }
 
-/// What a message says, which comes in base64. What is no number is told as it is: nobody sent it, and that is for the checker to say.
+/// Decodes a base64 payload. One that is not a number is returned as text: no client sent it, and the checker reports
+/// that.
 fn decode_payload(data: &str, padding: Padding) -> Value {
     let text = STANDARD.decode(data).map_or_else(
         |_| data.to_owned(),

@@ -1,22 +1,22 @@
 //! The NATS client protocol: lines, some of which give the length of a payload that follows. `async-nats` reconnects and resends
 //! buffered messages without reporting it, and its parser is private.
 
-/// What a server says.
+/// A protocol message from the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ServerMessage {
-    /// Who it is, in JSON.
+    /// The server's description, in JSON.
     Info(String),
-    /// Whether the client is there.
+    /// A keep-alive request.
     Ping,
-    /// That it is there itself.
+    /// The response to a keep-alive request.
     Pong,
-    /// That it does not like something.
+    /// An error (`-ERR`).
     Error(String),
     /// A message.
     Message {
-        /// To whom.
+        /// The subject that it was published to.
         subject: String,
-        /// That nobody is there who serves what was asked for.
+        /// Whether it reports that the request had no responders.
         has_no_responders: bool,
         payload: Vec<u8>,
     },
@@ -25,10 +25,10 @@ pub(super) enum ServerMessage {
 /// The longest line that is read.
 const LINE_MAX: usize = 64 << 10;
 
-/// Takes the first thing that the server said from what has arrived; `None` while that is not whole.
+/// Removes the first message from `received` and parses it. Returns `None` while it is incomplete.
 ///
 /// # Errors
-/// If it is none of NATS's protocol.
+/// If the bytes are not valid in the NATS protocol.
 pub(super) fn next(received: &mut Vec<u8>) -> Result<Option<ServerMessage>, String> {
     let Some(end) = received.windows(2).position(|pair| pair == b"\r\n") else {
         return match received.len() > LINE_MAX {

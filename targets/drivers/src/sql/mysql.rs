@@ -29,13 +29,14 @@ const READ: &str = "SELECT held FROM objects WHERE name = ?";
 const WRITE: &str = "INSERT INTO objects VALUES (?, ?) ON DUPLICATE KEY UPDATE held = VALUES(held)";
 const APPEND: &str =
     "INSERT INTO objects VALUES (?, ?) ON DUPLICATE KEY UPDATE held = CONCAT(held, VALUES(held))";
-/// Whoever answers it serves clients.
+/// A server that executes this statement is serving clients.
 const EXISTS: &str = "SELECT COUNT(*) FROM objects WHERE name = ''";
 
-/// Before which statements a server of a cluster catches up: reads and the begin of a transaction, updates, and inserts.
+/// The statements before which a Galera node catches up: reads and the start of a transaction, updates, and inserts.
 const EVERYTHING: u8 = 7;
 
-/// Errors of transactions that met another: the row was changed since it was read, a lock was not to be had, or there was a deadlock.
+/// The errors of conflicting transactions: the row changed since it was read, a lock wait timed out, or there was a
+/// deadlock.
 const CONFLICTS: [u16; 3] = [1020, 1205, 1213];
 
 /// The database that the clients use.
@@ -45,7 +46,7 @@ pub const SYNCED: &str = "-synced";
 /// The read mode in which each statement is prepared for one use, within its transaction.
 pub const PREPARED: &str = "prepared-synced";
 
-/// Its name of the level that a read mode stands for.
+/// The server's name for the isolation level of a read mode.
 fn level(read_mode: &str) -> &'static str {
     match read_mode {
         "serializable" | "single-row" => "SERIALIZABLE",
@@ -185,7 +186,7 @@ pub(super) struct MariaDbConn {
     conn: Conn,
     /// Each statement for the run's table.
     statements: BTreeMap<&'static str, String>,
-    /// The level that the session has, by the server's name of it.
+    /// The session's isolation level, by the server's name for it.
     level: Option<&'static str>,
     /// Whether its server first catches up with the others of its cluster.
     is_synced: bool,
@@ -284,7 +285,7 @@ impl MariaDbConn {
         done.map_err(|error| classify(&error))
     }
 
-    /// Lets the server catch up with the others of its cluster before each statement, or not.
+    /// Sets whether the server catches up with its cluster before each statement.
     async fn sync(&mut self, is_synced: bool) -> Result<(), StatementError> {
         if self.is_synced != is_synced {
             let before = if is_synced { EVERYTHING } else { 0 };
@@ -295,7 +296,7 @@ impl MariaDbConn {
         Ok(())
     }
 
-    /// Whether the server has its cluster still: only one that has caught up knows.
+    /// Whether the server is still in its cluster, which it knows only after catching up.
     async fn has_cluster(&mut self) -> bool {
         self.sync(true).await.is_ok()
             && self
@@ -304,8 +305,8 @@ impl MariaDbConn {
                 .is_ok()
     }
 
-    /// Prepares what the connection has not prepared yet. Galera does not tell of a transaction that it undoes while a statement is being
-    /// prepared, and then answers its `COMMIT` with success: so this comes before the transaction.
+    /// Prepares the remaining statements, before the transaction begins. If Galera rolls back a transaction while a
+    /// statement is being prepared, it does not report that, and the `COMMIT` succeeds.
     async fn prepare_all(&mut self) -> Result<(), StatementError> {
         for statement in [READ, WRITE, APPEND] {
             self.conn
@@ -379,7 +380,8 @@ impl Session for MariaDbConn {
         self.execute(APPEND, (name, text).into()).await.map(drop)
     }
 
-    /// A server that loses its cluster meanwhile may call that a conflict, though the others have committed.
+    /// A server that loses its cluster during the commit may report a conflict, although the other nodes have
+    /// committed.
     async fn commit(&mut self) -> Result<(), StatementError> {
         match self.execute_statement("COMMIT").await {
             Err(StatementError::Conflict(text)) if !self.has_cluster().await => {

@@ -26,9 +26,9 @@ use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::{tls, transcript};
 
-/// How the codes begin of transactions that were undone for another's sake.
+/// The SQLSTATE class of transactions that were rolled back because of a conflict.
 const ROLLED_BACK: &str = "40";
-/// Where a server stands: whether it follows another, its timeline, and how much of the log it has, in bytes.
+/// Queries a server's status: whether it is a standby, its timeline, and its WAL position in bytes.
 const STATUS: &str = "SELECT pg_is_in_recovery(), (SELECT timeline_id FROM pg_control_checkpoint()), \
     CASE WHEN pg_is_in_recovery() THEN coalesce(pg_last_wal_replay_lsn(), '0/0') ELSE pg_current_wal_flush_lsn() END - '0/0'";
 
@@ -42,7 +42,7 @@ pub const USER: &str = "splitbrain";
 /// The database that every cluster has.
 pub const DATABASE: &str = "postgres";
 
-/// Its name of the level that a read mode stands for.
+/// The server's name for the isolation level of a read mode.
 fn level(read_mode: &str) -> &'static str {
     match read_mode {
         "serializable" | "single-row" => "SERIALIZABLE",
@@ -155,7 +155,7 @@ pub(super) struct PostgreSqlConn {
     commit_lock: Option<Arc<Mutex<()>>>,
     dest: NodeId,
     usable: bool,
-    /// What carries the bytes. It ends with the connection.
+    /// The task that performs the connection's I/O. It ends with the connection.
     _connection_task: JoinSet<()>,
 }
 
@@ -169,7 +169,7 @@ impl fmt::Debug for PostgreSqlConn {
     }
 }
 
-/// Logs in. Whoever drops what is returned closes the connection at once.
+/// Logs in. Dropping the result closes the connection immediately.
 async fn open(account: &Account, addr: SocketAddr) -> io::Result<(Client, JoinSet<()>)> {
     const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
     let mut socket = account.connector.dial(addr).await?;
@@ -193,13 +193,13 @@ async fn open(account: &Account, addr: SocketAddr) -> io::Result<(Client, JoinSe
         .user(&*account.user)
         .dbname(&*account.database)
         .application_name("splitbrain");
-    // Without one, the client library gives up before the server can say why it needs a password.
+    // Without a password, the client library fails before the server can report why it needs one.
     config.password(account.password.as_deref().unwrap_or_default());
     let connected = config.connect_raw(stream, NoTls).await;
     let (client, connection) = connected.map_err(|error| refused(&error))?;
     let mut connection_task = JoinSet::new();
     connection_task.spawn(async move {
-        // What went wrong, whoever waits for an answer is told.
+        // The pending requests receive the error.
         let _ = connection.await;
     });
     Ok((client, connection_task))
@@ -213,7 +213,7 @@ fn refused(error: &Error) -> io::Error {
     }
 }
 
-/// What went wrong, in the words of the server where it said any.
+/// Describes an error, with the server's message if there is one.
 fn describe(error: &Error) -> String {
     match error.as_db_error() {
         Some(error) => format!("{} ({})", error.message(), error.code().code()),

@@ -21,14 +21,14 @@ use crate::client::register_name;
 use crate::optimistic::{decode, encode, name};
 use crate::padding::Padding;
 
-/// Why a statement brought nothing.
+/// Why a statement failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum StatementError {
-    /// The transaction met another, and was undone for that.
+    /// The transaction was rolled back because of a conflict.
     Conflict(String),
-    /// The database refuses the statement.
+    /// The database rejected the statement.
     Refused(String),
-    /// There is no answer.
+    /// There was no response.
     NoResponse(String),
 }
 
@@ -45,28 +45,28 @@ pub(super) trait Session {
     /// Begins a transaction of the level that this read mode names.
     async fn begin(&mut self, read_mode: &str) -> Result<(), StatementError>;
 
-    /// What the row of this name holds, if there is one.
+    /// Reads the row with this name, if it exists.
     async fn read(&mut self, name: &str) -> Result<Option<String>, StatementError>;
 
-    /// Lets the row hold this text.
+    /// Sets the row's value.
     async fn write(&mut self, name: &str, text: &str) -> Result<(), StatementError>;
 
-    /// Puts this text behind what the row holds.
+    /// Appends to the row's value.
     async fn append(&mut self, name: &str, text: &str) -> Result<(), StatementError>;
 
     /// Commits the transaction.
     async fn commit(&mut self) -> Result<(), StatementError>;
 
-    /// Undoes it.
+    /// Rolls the transaction back.
     async fn roll_back(&mut self) -> Result<(), StatementError>;
 }
 
-/// Why a request has no answer.
+/// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct RequestFailure {
     code: ErrorCode,
     text: String,
-    /// Whether a transaction may still be open: then the session cannot be used again.
+    /// Whether a transaction may still be open, in which case the session cannot be reused.
     is_open: bool,
 }
 
@@ -79,7 +79,7 @@ impl RequestFailure {
         }
     }
 
-    /// Before its end was asked for, nothing of a transaction can last.
+    /// A transaction cannot take effect before its `COMMIT` is sent.
     fn before_commit(error: StatementError) -> Self {
         match error {
             StatementError::Conflict(text) => Self::new(ErrorCode::TXN_CONFLICT, text),
@@ -88,7 +88,7 @@ impl RequestFailure {
         }
     }
 
-    /// A commit that failed for a conflict did not happen. Of any other end nobody knows.
+    /// A commit that failed with a conflict had no effect. After any other error, the outcome is unknown.
     fn at_commit(error: StatementError) -> Self {
         match error {
             StatementError::Conflict(text) => Self::new(ErrorCode::TXN_CONFLICT, text),
@@ -100,7 +100,7 @@ impl RequestFailure {
     }
 }
 
-/// Carries a call out. Returns how it ended, and whether the session can be used again.
+/// Executes a call. Returns its completion, and whether the session can be reused.
 pub(super) async fn complete(
     session: &mut impl Session,
     call: &Call<'_>,
@@ -235,7 +235,7 @@ async fn transact(
     }
 }
 
-/// All steps but the last one, which is to commit them.
+/// Begins the transaction and executes its steps, without committing it.
 async fn execute_steps(
     session: &mut impl Session,
     read_mode: &str,

@@ -27,9 +27,9 @@ use crate::optimistic::{RequestError, without_effect};
 use crate::stream::Stream;
 use crate::transcript::excerpt;
 
-/// The longest answer that is read. That of a register takes some hundred bytes, that of a set may be long.
+/// The size limit of a response. A register's is a few hundred bytes, but a set's can be large.
 const RESPONSE_BYTES_MAX: i32 = 16 << 20;
-/// How often a write is tried that meets another client's first write of the same register.
+/// The number of attempts for a write that races with another client's first write of the same register.
 const CREATE_TRIES: usize = 3;
 
 /// A connection to one server.
@@ -40,14 +40,14 @@ pub(super) struct ZooKeeperConn {
     pub(super) addr: SocketAddr,
     pub(super) dest: NodeId,
     last_xid: i32,
-    /// The highest zxid that the server has told.
+    /// The highest zxid that the server has reported.
     zxid: i64,
     usable: bool,
-    /// When the present call is to end.
+    /// The deadline of the current call.
     pub(super) deadline: Instant,
 }
 
-/// An answer: its error, 0 where there is none, and the record that follows.
+/// A response: its error code, which is 0 on success, and the record that follows.
 pub(super) struct Response {
     pub(super) error: i32,
     record: Vec<u8>,
@@ -59,8 +59,8 @@ impl Response {
         read(&mut Reader(&self.record)).ok_or_else(|| malformed("truncated response"))
     }
 
-    /// A refusal that is not foreseen. A server sends one instead of an effect, but which it may send after a proposal
-    /// is nowhere promised.
+    /// The error for an unexpected code. A server sends one instead of applying the request, but ZooKeeper does not
+    /// specify which codes can follow a proposal.
     pub(super) fn refusal(&self) -> RequestError {
         refusal(self.error)
     }
@@ -104,7 +104,7 @@ impl ZooKeeperConn {
         })
     }
 
-    /// Whether the server is known to have closed the connection, or says something that nobody asked for.
+    /// Whether the server is known to have closed the connection, or has sent unrequested data.
     fn is_closed(&mut self) -> bool {
         self.stream.read_ready(&mut [0]).is_some()
     }
@@ -142,7 +142,7 @@ impl ZooKeeperConn {
         }
     }
 
-    /// A new session of somebody who has seen so much. A server that is behind closes the connection.
+    /// Opens a new session for a client that has seen this zxid. A server that is behind it closes the connection.
     pub(super) async fn begin(
         &mut self,
         last_seen: Version,
@@ -175,10 +175,11 @@ impl ZooKeeperConn {
         self.access.digest.is_some()
     }
 
-    /// Lets the server catch up, as far as the read mode promises; without one, with all that was ever answered.
+    /// Makes the server catch up as far as the read mode guarantees. Without a read mode, it catches up with all
+    /// acknowledged writes.
     pub(super) async fn catch_up(&mut self, read_mode: Option<&str>) -> Result<(), RequestError> {
         let response = match read_mode.unwrap_or(QUORUM) {
-            // What is written changes nothing. Once the server has applied it, it has applied all that was written before.
+            // This write changes nothing. Once the server has applied it, it has applied all earlier writes.
             QUORUM => {
                 self.request(MULTI, |frame| {
                     frame.step(CHECK).text("/").int(ANY_VERSION).end_of_steps()
@@ -194,7 +195,7 @@ impl ZooKeeperConn {
         }
     }
 
-    /// A node's data, with what else is known of it; `None` where there is no such node.
+    /// A znode's data and metadata, or `None` if it does not exist.
     pub(super) async fn get(&mut self, path: &str) -> Result<Option<(Vec<u8>, Stat)>, RequestError> {
         let response = self.request(GET_DATA, |frame| frame.text(path).byte(0)).await?;
         match response.error {
@@ -206,7 +207,7 @@ impl ZooKeeperConn {
         }
     }
 
-    /// Replaces a node's data if it is of this version. `None` where there is no such node, or version.
+    /// Replaces a znode's data if it has this version. Returns `None` if it does not exist or has another version.
     async fn set(
         &mut self,
         path: &str,
@@ -223,7 +224,7 @@ impl ZooKeeperConn {
         }
     }
 
-    /// Makes a node that stays. `None` where there is one already.
+    /// Creates a persistent znode. Returns `None` if it already exists.
     pub(super) async fn create(&mut self, path: &str, data: &str) -> Result<Option<Version>, RequestError> {
         let is_private = self.is_private();
         let response = self
@@ -242,7 +243,7 @@ impl ZooKeeperConn {
         }
     }
 
-    /// Replaces a node's data, or makes the node.
+    /// Replaces a znode's data, or creates the znode.
     pub(super) async fn write(&mut self, path: &str, data: &str) -> Result<Version, RequestError> {
         for _ in 0..CREATE_TRIES {
             if let Some(version) = self.set(path, data, ANY_VERSION).await? {
@@ -252,7 +253,7 @@ impl ZooKeeperConn {
                 return Ok(version);
             }
         }
-        // None of the tries had an effect.
+        // None of the attempts had an effect.
         Err((
             ErrorCode::ABORT,
             "the znode was created and deleted concurrently".to_owned(),
@@ -260,7 +261,7 @@ impl ZooKeeperConn {
     }
 
     async fn cas(&mut self, key: u64, from: i64, to: i64) -> Result<ReplyBody, RequestError> {
-        // Until the write leaves nothing can have an effect.
+        // The operation has no effect until the write is sent.
         let path = self.path(&format!("r{key}"));
         let found = self.get(&path).await.map_err(without_effect)?;
         if let Some((data, stat)) = found
@@ -273,12 +274,12 @@ impl ZooKeeperConn {
         {
             return Ok(ReplyBody::CasOk { version });
         }
-        // No answer to the compare: what was read may have been old.
+        // This is not a failed comparison, because the read may have been stale.
         let text = "the register has a different value on this server";
         Ok(ReplyBody::error(ErrorCode::ABORT, text))
     }
 
-    /// Sends a request, of which `fill` writes all but the header, and awaits its answer.
+    /// Sends a request, whose body `fill` writes, and awaits its response.
     pub(super) async fn request(
         &mut self,
         operation: i32,
@@ -346,7 +347,7 @@ impl Connection for ZooKeeperConn {
             let text = "the connection was lost before the request".to_owned();
             return Completion::without_reply(ErrorCode::NODE_NOT_FOUND, is_read, text);
         }
-        // A call that is given up half way leaves answers behind that nobody awaits.
+        // A call that is canceled midway leaves unread responses on the connection.
         self.usable = false;
         self.deadline = Instant::now() + call.timeout;
         match self.execute(&call.body).await {

@@ -18,7 +18,7 @@ pub(super) const AUTH: i32 = 100;
 /// The number of every `AUTH` request.
 pub(super) const AUTH_XID: i32 = -4;
 pub(super) const CLOSE_SESSION: i32 = -11;
-/// What a step of several answers that failed, or was not tried as another failed.
+/// The result type of a step in a multi request that failed, or was skipped because another failed.
 pub(super) const ERROR: i32 = -1;
 
 /// Errors, by their numbers in `KeeperException.Code`.
@@ -28,20 +28,20 @@ pub(super) const NODE_EXISTS: i32 = -110;
 /// An ACL denies access, a login failed, or the server requires one. The request was not executed.
 pub(super) const REJECTIONS: [i32; 3] = [-102, -115, -124];
 
-/// What kind of node is made, by the numbers in `CreateMode`.
+/// The types of znodes, by their numbers in `CreateMode`.
 pub(super) const PERSISTENT: i32 = 0;
 pub(super) const PERSISTENT_SEQUENTIAL: i32 = 2;
 pub(super) const EPHEMERAL_SEQUENTIAL: i32 = 3;
 
-/// Every version of a node's data, where one is asked for.
+/// The expected version that matches every version of a znode's data.
 pub(super) const ANY_VERSION: i32 = -1;
 
-/// A record that is being written, after room for the length of the frame.
+/// A record that is being written. It begins with space for the frame's length.
 #[derive(Debug)]
 pub(super) struct Frame(Vec<u8>);
 
 impl Frame {
-    /// The first frame of a connection: a session of its own, which has seen so much.
+    /// The first frame of a connection, which requests a new session for a client that has seen `last_seen`.
     pub(super) fn connect(last_seen: Version, timeout_ms: i32) -> Self {
         const NO_PASSWORD: [u8; 16] = [0; 16];
         Self(vec![0; 4])
@@ -84,7 +84,7 @@ impl Frame {
         self.buffer(text.as_bytes())
     }
 
-    /// Before each step of a request of several.
+    /// The header of each step of a multi request.
     pub(super) fn step(self, operation: i32) -> Self {
         self.int(operation).byte(0).int(-1)
     }
@@ -112,7 +112,7 @@ impl Frame {
     }
 }
 
-/// A frame that is being read. `None` where it ends too soon.
+/// A frame that is being read. Its methods return `None` if it is truncated.
 #[derive(Debug)]
 pub(super) struct Reader<'a>(pub(super) &'a [u8]);
 
@@ -131,19 +131,19 @@ impl<'a> Reader<'a> {
         self.take(8)?.try_into().ok().map(i64::from_be_bytes)
     }
 
-    /// A buffer, or a text; one of length -1 is null, and taken for empty.
+    /// A buffer or a string. One of length -1 is null, and is treated as empty.
     pub(super) fn buffer(&mut self) -> Option<&'a [u8]> {
         let length = self.int()?.max(0);
         self.take(usize::try_from(length).ok()?)
     }
 
-    /// What stands before the answer of the next step of several: the operation. `Some(None)` where there is none.
+    /// Reads the header of the next result in a multi response, and returns its operation. `Some(None)` marks the end.
     pub(super) fn next_step(&mut self) -> Option<Option<i32>> {
         let (operation, is_end, _error) = (self.int()?, self.take(1)?[0] != 0, self.int()?);
         Some((!is_end).then_some(operation))
     }
 
-    /// What the server knows of a node beside its data.
+    /// Reads the metadata of a znode.
     pub(super) fn stat(&mut self) -> Option<Stat> {
         let _created = self.long()?;
         let modified = Version(self.long()?.cast_unsigned());
@@ -160,12 +160,12 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// What is known of a node beside its data, as far as it matters here.
+/// The metadata of a znode that the driver uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stat {
-    /// The zxid of the write that its data is from.
+    /// The zxid of the last write of its data.
     pub(super) modified: Version,
-    /// How often its data was replaced.
+    /// The number of times that its data was replaced.
     pub(super) data_version: i32,
 }
 

@@ -13,7 +13,7 @@ use crate::client::malformed;
 use crate::driver::Endpoint;
 use crate::optimistic::{RequestError, without_effect};
 
-/// The node below which those of a lock are.
+/// The parent znode of a lock's contenders.
 fn name(body: &Map<String, Value>) -> Result<String, RequestError> {
     Ok(format!("lock-{}", integer(body, "key")?))
 }
@@ -23,19 +23,19 @@ fn is_held() -> ReplyBody {
 }
 
 impl ZooKeeperConn {
-    /// Takes the lock if nobody holds it. The lease is a session of its own, of which the server hears nothing more. The token is the
-    /// number.
+    /// Acquires the lock if it is free. The lease is a separate session, which sends nothing more. The token is the
+    /// sequence number.
     pub(super) async fn acquire(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         let lock = self.path(&name(body)?);
         let lease_ms = i32::try_from(integer(body, "lease_ms")?)
             .unwrap_or(i32::MAX)
             .max(1);
-        // A client that does not get the lock makes a node as well, which would keep others from a lock that has become free.
+        // A client that does not get the lock also creates a znode, which would block others once the lock is free.
         if !self.children(&lock).await.map_err(without_effect)?.is_empty() {
             return Ok(is_held());
         }
         let mut session = self.session(lease_ms).await.map_err(without_effect)?;
-        // From here on this client may hold the lock until the session ends, whether or not it learns so.
+        // From here on, this client may hold the lock until the session expires, even if it gets no response.
         let created = session.create_below(&lock, "", "", EPHEMERAL_SEQUENTIAL).await?;
         let number = created
             .strip_prefix(lock.as_str())
@@ -49,12 +49,13 @@ impl ZooKeeperConn {
             let form = Form::Field("acquire_ok", "token");
             return Ok(ReplyBody::Other(form.answer(vec![Content::Number(token)])));
         }
-        // If this fails, the node goes when the session ends. Until then it may keep others from the lock, but lets nobody have it.
+        // If this fails, the znode is deleted when the session expires. Until then it may block other clients, but
+        // grants the lock to none.
         let _ = session.request(CLOSE_SESSION, |frame| frame).await;
         Ok(is_held())
     }
 
-    /// Gives the lock back, if this token still holds it. Its session then ends by itself.
+    /// Releases the lock, if this token still holds it. Its session is left to expire.
     pub(super) async fn release(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         let (lock, token) = (self.path(&name(body)?), integer(body, "token")?);
         if self.delete(&format!("{lock}/{token:010}")).await? {

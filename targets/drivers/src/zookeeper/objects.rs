@@ -13,7 +13,7 @@ use super::jute::{
 use crate::optimistic::{self, RequestError, Store, Versioned, decode, encode, name};
 
 impl ZooKeeperConn {
-    /// Answers a request of these fields.
+    /// Executes the request with these fields.
     pub(super) async fn serve(&mut self, body: &Map<String, Value>) -> Result<ReplyBody, RequestError> {
         match body.get("type").and_then(Value::as_str) {
             Some("acquire") => return self.acquire(body).await,
@@ -54,7 +54,7 @@ impl ZooKeeperConn {
     }
 }
 
-/// Objects that are a node each, below the root. None is ever deleted, so that no data has the version of another.
+/// Objects that are stored as one znode each, below the root. None is ever deleted, so versions are never reused.
 struct Nodes<'a>(&'a mut ZooKeeperConn);
 
 fn path(root: &str, object: &Object) -> String {
@@ -62,10 +62,11 @@ fn path(root: &str, object: &Object) -> String {
 }
 
 impl Store for Nodes<'_> {
-    /// That of the data; `None` where there is no node.
+    /// The data version, or `None` if the znode does not exist.
     type Version = Option<i32>;
 
-    /// A server reads several nodes at one moment: it applies no write while any client reads (`CommitProcessor`).
+    /// A server reads several znodes atomically, because it applies no write while any client reads
+    /// (`CommitProcessor`).
     async fn read_snapshot(
         &mut self,
         objects: &[Object],
@@ -114,7 +115,7 @@ impl Store for Nodes<'_> {
             match held.version {
                 Some(version) if held.content == *after => frame.step(CHECK).text(&path).int(version),
                 Some(version) => frame.step(SET_DATA).text(&path).text(&data).int(version),
-                // That there is still no node can only be shown by making one.
+                // The only way to check that a znode still does not exist is to create it.
                 None if held.content == *after => make(frame).step(DELETE).text(&path).int(ANY_VERSION),
                 None => make(frame),
             }
@@ -128,16 +129,16 @@ impl Store for Nodes<'_> {
     }
 }
 
-/// Whether all steps were carried out, or none since something had changed.
+/// Returns `true` if all steps were executed, and `false` if none was because an object had changed.
 fn is_done(response: &Response) -> Result<bool, RequestError> {
-    /// Of the steps before the one that failed, and of those after it.
+    /// The error codes of the steps before and after the one that failed.
     const SECONDARY_ERRORS: [i32; 2] = [0, -2];
     if response.error != 0 {
         return Err(response.refusal());
     }
     let mut errors = response.read(|reader| {
         let mut errors = Vec::new();
-        // One that was carried out makes the others' answers needless.
+        // If one step succeeded, all did, so the remaining results are not needed.
         while reader.next_step()? == Some(ERROR) {
             errors.push(reader.int()?);
         }

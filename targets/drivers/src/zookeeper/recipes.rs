@@ -12,7 +12,7 @@ use crate::optimistic::{RequestError, without_effect};
 
 const SET: &str = "set";
 const QUEUE: &str = "queue";
-/// Written for its versions.
+/// A znode that is written only to obtain versions.
 const IDS: &str = "ids";
 
 impl ZooKeeperConn {
@@ -42,8 +42,9 @@ impl ZooKeeperConn {
         Ok(Content::Nothing)
     }
 
-    /// Removes the first node that is still there. The children may have been read late: then those before it are gone, and what
-    /// came since has higher numbers. Only that there is none must be read after all that was answered.
+    /// Removes the first znode that still exists. A stale list of children is safe: earlier znodes have been deleted,
+    /// and newer ones have higher numbers. Only an empty queue must be confirmed by a read that follows all
+    /// acknowledged writes.
     pub(super) async fn dequeue(&mut self) -> Result<Content, RequestError> {
         let mut is_fresh = false;
         loop {
@@ -70,7 +71,7 @@ impl ZooKeeperConn {
         }
     }
 
-    /// The names of the nodes below this one; none where it is not there.
+    /// The names of a znode's children. The list is empty if the znode does not exist.
     pub(super) async fn children(&mut self, path: &str) -> Result<Vec<String>, RequestError> {
         let response = self
             .request(GET_CHILDREN, |frame| frame.text(path).byte(0))
@@ -86,7 +87,8 @@ impl ZooKeeperConn {
         }
     }
 
-    /// Makes a node of this kind, and the one above it where that is missing. One that is there already is as good. Returns its path.
+    /// Creates a znode of this type, and its parent if that is missing. It also succeeds if the znode exists. Returns
+    /// its path.
     pub(super) async fn create_below(
         &mut self,
         above: &str,
@@ -113,7 +115,7 @@ impl ZooKeeperConn {
         }
     }
 
-    /// Removes a node. Returns whether it was there.
+    /// Deletes a znode. Returns whether it existed.
     pub(super) async fn delete(&mut self, path: &str) -> Result<bool, RequestError> {
         let response = self
             .request(DELETE, |frame| frame.text(path).int(ANY_VERSION))

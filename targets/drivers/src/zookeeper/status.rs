@@ -15,7 +15,7 @@ pub(super) fn epoch(zxid: i64) -> u64 {
     zxid.cast_unsigned() >> 32
 }
 
-/// Asks a server where it stands, by its command of four letters for that.
+/// Requests a server's status with the four-letter command `srvr`.
 pub(super) async fn status(connector: &Connector, of: Endpoint) -> Result<NodeStatus, StatusError> {
     let (node, within) = (of.node, of.timeout);
     let mut stream = timeout(within, connector.connect(of.addr))
@@ -30,7 +30,7 @@ pub(super) async fn status(connector: &Connector, of: Endpoint) -> Result<NodeSt
     parse_status(&text, node).ok_or_else(|| StatusError::NoAnswer(text.trim().to_owned()))
 }
 
-/// What the answer to `srvr` says. A server that looks for a leader says no more than that it does not serve.
+/// Parses the response to `srvr`. A server in leader election reports only that it is not serving requests.
 fn parse_status(text: &str, node: NodeId) -> Option<NodeStatus> {
     let field = |name: &str| {
         text.lines()
@@ -49,8 +49,8 @@ fn parse_status(text: &str, node: NodeId) -> Option<NodeStatus> {
         let zxid = field("Zxid:")?.strip_prefix("0x")?;
         (role, u64::from_str_radix(zxid, 16).ok()?)
     };
-    // A leader begins its epoch with a zxid that no write has, and that those who follow it do not show: until there is a
-    // write, they show the last one of an earlier epoch.
+    // A leader begins its epoch with a zxid that belongs to no write. Its followers do not report that zxid: until the
+    // first write, they report the last one of an earlier epoch.
     let is_write = zxid & u64::from(u32::MAX) != 0;
     let seen = Version(if is_write { zxid } else { 0 });
     Some(NodeStatus {

@@ -1,4 +1,4 @@
-//! When statements are prepared, as a server hears it.
+//! Tests of when statements are prepared, as a server observes it.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -32,7 +32,8 @@ fn receive(stream: &mut TcpStream) -> Option<Vec<u8>> {
     Some(packet)
 }
 
-/// Says yes to all that one client asks, until it leaves. Returns a word for each command about a transaction or a statement.
+/// Accepts every command of one client, until it disconnects. Returns a word for each command about a transaction or a
+/// statement.
 fn serve(listener: &TcpListener) -> Vec<&'static str> {
     let (mut stream, _) = listener.accept().unwrap();
     send(&mut stream, 0, &[GREETING]);
@@ -69,7 +70,7 @@ fn serve(listener: &TcpListener) -> Vec<&'static str> {
     received
 }
 
-/// What a server hears of two transactions, one that appends and one that writes and reads.
+/// The commands that a server receives for two transactions: one that appends, and one that writes and reads.
 async fn commands_sent(read_mode: &str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();

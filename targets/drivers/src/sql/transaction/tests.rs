@@ -9,13 +9,13 @@ use super::*;
 #[derive(Default)]
 struct Rows {
     held: BTreeMap<String, String>,
-    /// What the open transaction changes.
+    /// The writes of the open transaction.
     open: BTreeMap<String, String>,
-    /// How a commit ends.
+    /// The error of a commit, if it fails.
     commit: Option<StatementError>,
-    /// How a write ends.
+    /// The error of a write, if it fails.
     write: Option<StatementError>,
-    /// Whether it no longer answers a read.
+    /// Whether it has stopped responding to reads.
     is_silent: bool,
     levels: Vec<String>,
     padding: Padding,
