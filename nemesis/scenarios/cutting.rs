@@ -116,7 +116,7 @@ pub(crate) fn clients() -> Outcome {
             );
         }
         // Asked by way of a node that clients do reach.
-        let mut round = cluster.network.probe(Channel::Ways)?;
+        let mut round = cluster.network.probe(Channel::Partitions)?;
         let missing = round.wait(|_, _| true, Duration::from_secs(2))?;
         ensure!(
             missing.is_empty(),

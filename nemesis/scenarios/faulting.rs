@@ -57,7 +57,7 @@ pub(crate) fn network(count: u16) -> Outcome {
     println!("network of {count} nodes: {:.1} ms", milliseconds(start));
     let start = Instant::now();
     let missing = network
-        .probe(Channel::Ways)?
+        .probe(Channel::Partitions)?
         .wait(|_, _| true, std::time::Duration::from_secs(2))?;
     ensure!(missing.is_empty(), "lost: {missing:?}");
     println!("first probes between all: {:.1} ms", milliseconds(start));
@@ -507,8 +507,8 @@ impl Nodes for Late<'_> {
         self.0.cut_power(node)
     }
 
-    fn ask_to_end(&self, node: Node) -> Result<u32, ProcessError> {
-        self.0.ask_to_end(node)
+    fn terminate(&self, node: Node) -> Result<u32, ProcessError> {
+        self.0.terminate(node)
     }
 
     fn throttle(&self, node: Node) -> Result<Throttle, ProcessError> {
@@ -535,8 +535,8 @@ impl Nodes for Late<'_> {
         self.0.deny_memory(node)
     }
 
-    fn give_back_memory(&self, node: Node) -> Result<(), ProcessError> {
-        self.0.give_back_memory(node)
+    fn restore_memory(&self, node: Node) -> Result<(), ProcessError> {
+        self.0.restore_memory(node)
     }
 
     fn thread_states(&self, node: Node) -> Result<ThreadStates, ProcessError> {

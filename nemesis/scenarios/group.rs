@@ -88,7 +88,7 @@ fn throttled(node: &mut NodeProcess) -> Outcome {
     while !others(pid)?.iter().any(|(_, state)| *state == 'T') {
         ensure!(began.elapsed() < PATIENCE, "no child is ever stopped");
     }
-    while throttle.tally().stops < 3 {
+    while throttle.statistics().stops < 3 {
         ensure!(began.elapsed() < PATIENCE, "it is stopped too seldom");
         thread::sleep(Duration::from_millis(1));
     }
@@ -125,7 +125,7 @@ fn without_memory(node: &mut NodeProcess) -> Outcome {
     ensure!(limit(child)? != before, "a child may have more memory");
     // It is a shell, whose programs must still start.
     ensure!(!limit(child)?.contains(" 4096 "), "a shell was denied memory");
-    node.give_back_memory()?;
+    node.restore_memory()?;
     let memory = node.memory()?;
     ensure!(memory.denied == 0, "{memory:?}");
     ensure!(limit(child)? == before, "{}, and before {before}", limit(child)?);
@@ -160,7 +160,7 @@ pub(crate) fn group() -> Outcome {
 
     let pid = node.start()?;
     wait_until_written(pid)?;
-    node.ask_to_end()?;
+    node.terminate()?;
     wait_until_written(pid)?;
     ensure!(
         node.state()? == NodeState::Running { pid },

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use splitbrain_nemesis::firewall::{Firewall, Treatment};
+use splitbrain_nemesis::firewall::{Firewall, FirewallAction};
 use splitbrain_nemesis::network::ear::{Ear, Segment, Sign};
 use splitbrain_nemesis::node::Node;
 
@@ -26,7 +26,7 @@ pub(crate) fn hear() -> Outcome {
     ensure!(cluster.ping(asked).is_some(), "{asked} does not answer");
     ensure!(reach(asked).as_deref() == Some("yes"), "{asked} was not reached");
     let (firewall, namespace) = (Firewall::find()?, network.namespace(cut_off));
-    firewall.add(Some(namespace), Treatment::Drop, &[network.address(asker)])?;
+    firewall.add(Some(namespace), FirewallAction::Drop, &[network.address(asker)])?;
     let cut_ns = start.elapsed().as_nanos() as u64;
     ensure!(reach(cut_off).as_deref() == Some("no"), "{cut_off} was reached");
     let heard = ear.close()?;

@@ -49,7 +49,7 @@ pub(crate) fn syncs() -> Outcome {
             disk.settle()?;
         }
         // In this order, the kernel writes dirty mapped pages back after power has failed.
-        disk.go_dark();
+        disk.cut_power();
         child.kill()?;
         child.wait()?;
         let lost = disk.lose_power(Model::Journaled, Tail::Lost, 1)?;

@@ -46,7 +46,7 @@ pub(crate) fn files() -> Outcome {
         Ok(())
     };
     run("use", None)?;
-    disk.go_dark();
+    disk.cut_power();
     disk.lose_power(disk.model(), Tail::Lost, 1)?;
     run("find", None)?;
     // An ordinary user has no other users in the sandbox.

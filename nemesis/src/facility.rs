@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use crate::disk::{self, DiskError};
-use crate::firewall::{Firewall, FirewallError, Treatment};
+use crate::firewall::{Firewall, FirewallAction, FirewallError};
 use crate::impair::{self, ImpairError};
 use crate::network::address;
 use crate::node::Node;
@@ -28,7 +28,7 @@ pub enum Facility {
 
 /// Why a facility is unavailable.
 #[derive(Debug, thiserror::Error)]
-pub enum Lack {
+pub enum FeatureError {
     /// Packets cannot be dropped or counted.
     #[error(transparent)]
     Firewall(#[from] FirewallError),
@@ -37,7 +37,7 @@ pub enum Lack {
     Disk(#[from] DiskError),
 }
 
-impl Lack {
+impl FeatureError {
     /// A one-line fix, if there is one.
     #[must_use]
     pub fn mend(&self) -> Option<&'static str> {
@@ -76,51 +76,51 @@ impl Facility {
     ///
     /// # Errors
     /// If it does not work here.
-    pub(crate) fn try_out(self) -> Result<(), Lack> {
+    pub(crate) fn probe(self) -> Result<(), FeatureError> {
         match self {
             Self::Cuts => {
-                try_treatment(Treatment::Drop)?;
-                try_treatment(Treatment::SeverBothWays)?;
+                probe_action(FirewallAction::Drop)?;
+                probe_action(FirewallAction::SeverBidirectional)?;
             }
-            Self::Losses => try_treatment(Treatment::DropShare(10))?,
-            Self::Resets => try_treatment(Treatment::Reset)?,
-            Self::Queues => impair::try_out().map_err(|error| match error {
+            Self::Losses => probe_action(FirewallAction::DropFraction(10))?,
+            Self::Resets => probe_action(FirewallAction::Reset)?,
+            Self::Queues => impair::probe_queue().map_err(|error| match error {
                 ImpairError::Firewall(error) => error,
                 ImpairError::Queue(source) => FirewallError::NoQueue(source.to_string()),
             })?,
             Self::Rates => {
-                try_treatment(shaper::TREATMENT)?;
+                probe_action(shaper::FIREWALL_ACTION)?;
                 let shaper = Shaper::find()?;
                 shaper.add(None, "lo", 1_000_000)?;
                 shaper.remove(None, "lo")?;
             }
-            Self::Disks => disk::try_out()?,
+            Self::Disks => disk::probe_fuse()?,
         }
         Ok(())
     }
 
-    /// Reconstructs the error that [`try_out`](Self::try_out) printed in a sandboxed process.
-    pub(crate) fn lack(self, complaint: String) -> Lack {
+    /// Reconstructs the error that [`probe`](Self::probe) printed in a sandboxed process.
+    pub(crate) fn parse_error(self, message: String) -> FeatureError {
         // A missing tool is also missing outside the sandbox, and has a specific fix.
         let found = match self {
-            Self::Disks => return disk::lack(&complaint).into(),
+            Self::Disks => return disk::parse_error(&message).into(),
             Self::Rates => Firewall::find().and_then(|_| Shaper::find().map(|_| ())),
             Self::Cuts | Self::Losses | Self::Resets | Self::Queues => Firewall::find().map(|_| ()),
         };
-        let lacking = match (found, self) {
+        let error = match (found, self) {
             (Err(missing), _) => missing,
-            (Ok(()), Self::Queues) => FirewallError::NoQueue(complaint),
-            (Ok(()), Self::Rates) => FirewallError::NoRate(complaint),
-            (Ok(()), _) => FirewallError::Unusable(complaint),
+            (Ok(()), Self::Queues) => FirewallError::NoQueue(message),
+            (Ok(()), Self::Rates) => FirewallError::NoRate(message),
+            (Ok(()), _) => FirewallError::Unusable(message),
         };
-        lacking.into()
+        error.into()
     }
 }
 
-fn try_treatment(treatment: Treatment) -> Result<(), FirewallError> {
+fn probe_action(action: FirewallAction) -> Result<(), FirewallError> {
     let peer: [Ipv4Addr; 1] = [address(Node(1))];
     let firewall = Firewall::find()?;
-    firewall.add(None, treatment, &peer)?;
-    firewall.counts(None, treatment)?;
-    firewall.remove(None, treatment)
+    firewall.add(None, action, &peer)?;
+    firewall.counts(None, action)?;
+    firewall.remove(None, action)
 }

@@ -25,31 +25,31 @@ const LATENCY: &str = "LATENCY";
 
 /// An action on the packets from or to some peers. Each has its own chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Treatment {
+pub enum FirewallAction {
     /// Drops all packets from the peers, for a partition.
     Drop,
     /// Drops each packet from the peers with this probability, in percent.
-    DropShare(u8),
-    /// Like [`Treatment::Drop`], in a separate chain for the `cut` fault.
+    DropFraction(u8),
+    /// Like [`FirewallAction::Drop`], in a separate chain for the `cut` fault.
     Sever,
     /// Rejects TCP packets with a reset, and drops all others.
     Reset,
     /// Drops all packets from and to the peers.
-    SeverBothWays,
+    SeverBidirectional,
     /// Sends packets from the peers to the queue with this number. They pass if the queue has no reader.
     Queue(u16),
     /// Assigns packets to the peers to this class of the link's queueing discipline, such as `1:4`.
     Classify(&'static str),
 }
 
-impl Treatment {
+impl FirewallAction {
     fn chain(self) -> String {
         let name = match self {
             Self::Drop => "CUT",
-            Self::DropShare(_) => "LOSS",
+            Self::DropFraction(_) => "LOSS",
             Self::Sever => "SEVER",
             Self::Reset => "RESET",
-            Self::SeverBothWays => "CLIENTS",
+            Self::SeverBidirectional => "CLIENTS",
             Self::Queue(_) => "QUEUE",
             Self::Classify(_) => "SLOW",
         };
@@ -68,7 +68,7 @@ impl Treatment {
     /// The built-in chains that jump to this one.
     fn hooks(self) -> &'static [&'static str] {
         match self {
-            Self::SeverBothWays => &["INPUT", "OUTPUT"],
+            Self::SeverBidirectional => &["INPUT", "OUTPUT"],
             Self::Classify(_) => &["POSTROUTING"],
             _ => &["INPUT"],
         }
@@ -77,9 +77,9 @@ impl Treatment {
     /// The probe channels that it applies to; all others pass. The reader of a queue distinguishes its channels itself.
     fn channels(self) -> &'static [Channel] {
         match self {
-            Self::Drop => &[Channel::Ways],
-            Self::DropShare(_) => &[Channel::Losses],
-            Self::Sever | Self::Reset | Self::SeverBothWays => &[Channel::Cuts],
+            Self::Drop => &[Channel::Partitions],
+            Self::DropFraction(_) => &[Channel::Losses],
+            Self::Sever | Self::Reset | Self::SeverBidirectional => &[Channel::Cuts],
             Self::Queue(_) => &[
                 Channel::Delays,
                 Channel::Orders,
@@ -96,10 +96,10 @@ impl Treatment {
         let (from, to) = (format!("-s {peer}/32"), format!("-d {peer}/32"));
         match self {
             Self::Drop | Self::Sever => vec![format!("{from} -j DROP")],
-            Self::DropShare(percent) => {
+            Self::DropFraction(percent) => {
                 let probability = f64::from(percent) / 100.0;
-                let draw = format!("-m statistic --mode random --probability {probability}");
-                vec![from.clone(), format!("{from} {draw} -j DROP")]
+                let random_match = format!("-m statistic --mode random --probability {probability}");
+                vec![from.clone(), format!("{from} {random_match} -j DROP")]
             }
             // The resets from the other side must pass.
             Self::Reset => vec![
@@ -107,7 +107,7 @@ impl Treatment {
                 format!("{from} -p tcp -j REJECT --reject-with tcp-reset"),
                 format!("{from} -j DROP"),
             ],
-            Self::SeverBothWays => vec![format!("{from} -j DROP"), format!("{to} -j DROP")],
+            Self::SeverBidirectional => vec![format!("{from} -j DROP"), format!("{to} -j DROP")],
             // Duplicates are injected through the loopback interface, and must not be queued again.
             Self::Queue(number) => {
                 vec![format!(
@@ -122,7 +122,7 @@ impl Treatment {
 /// The packet counters for one peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Count {
-    /// The packets that `DropShare` or `Classify` applied to.
+    /// The packets that `DropFraction` or `Classify` applied to.
     pub seen: u64,
     /// The packets from the peer that were dropped or reset.
     pub dropped: u64,
@@ -155,12 +155,12 @@ pub enum FirewallError {
         source: io::Error,
     },
     /// A program exited with an error.
-    #[error("{program} failed: {complaint}")]
+    #[error("{program} failed: {stderr}")]
     Refused {
         /// The program.
         program: String,
         /// The first line of its error output.
-        complaint: String,
+        stderr: String,
     },
 }
 
@@ -207,10 +207,10 @@ impl Firewall {
     pub fn add(
         &self,
         namespace: Option<&Namespace>,
-        treatment: Treatment,
+        action: FirewallAction,
         peers: &[Ipv4Addr],
     ) -> Result<(), FirewallError> {
-        self.add_chain(namespace, &treatment.chain(), treatment, peers)
+        self.add_chain(namespace, &action.chain(), action, peers)
     }
 
     /// Sends the packets from `peers` to a queue for the rest of the run.
@@ -220,41 +220,41 @@ impl Firewall {
         queue: u16,
         peers: &[Ipv4Addr],
     ) -> Result<(), FirewallError> {
-        self.add_chain(Some(namespace), LATENCY, Treatment::Queue(queue), peers)
+        self.add_chain(Some(namespace), LATENCY, FirewallAction::Queue(queue), peers)
     }
 
     fn add_chain(
         &self,
         namespace: Option<&Namespace>,
         chain: &str,
-        treatment: Treatment,
+        action: FirewallAction,
         peers: &[Ipv4Addr],
     ) -> Result<(), FirewallError> {
         let mut rules = format!(":{chain} - [0:0]\n");
-        for rule in passes(treatment) {
+        for rule in passes(action) {
             writeln!(rules, "-A {chain} {rule} -j RETURN").expect("writing to a string succeeds");
         }
-        for rule in peers.iter().flat_map(|peer| treatment.rules(*peer)) {
+        for rule in peers.iter().flat_map(|peer| action.rules(*peer)) {
             writeln!(rules, "-A {chain} {rule}").expect("writing to a string succeeds");
         }
-        for hook in treatment.hooks() {
+        for hook in action.hooks() {
             writeln!(rules, "-I {hook} 1 -j {chain}").expect("writing to a string succeeds");
         }
-        self.transact(namespace, treatment.table(), &rules)
+        self.transact(namespace, action.table(), &rules)
     }
 
     /// Removes the chain and the jumps to it.
     ///
     /// # Errors
     /// If iptables fails, for example because the treatment is not active.
-    pub fn remove(&self, namespace: Option<&Namespace>, treatment: Treatment) -> Result<(), FirewallError> {
-        let chain = treatment.chain();
+    pub fn remove(&self, namespace: Option<&Namespace>, action: FirewallAction) -> Result<(), FirewallError> {
+        let chain = action.chain();
         let mut rules = String::new();
-        for hook in treatment.hooks() {
+        for hook in action.hooks() {
             writeln!(rules, "-D {hook} -j {chain}").expect("writing to a string succeeds");
         }
         writeln!(rules, "-F {chain}\n-X {chain}").expect("writing to a string succeeds");
-        self.transact(namespace, treatment.table(), &rules)
+        self.transact(namespace, action.table(), &rules)
     }
 
     /// The packet counters of each peer, since the treatment was added.
@@ -264,9 +264,9 @@ impl Firewall {
     pub fn counts(
         &self,
         namespace: Option<&Namespace>,
-        treatment: Treatment,
+        action: FirewallAction,
     ) -> Result<BTreeMap<Ipv4Addr, Count>, FirewallError> {
-        Ok(parse_counters(&self.saved(namespace)?, &treatment.chain()))
+        Ok(parse_counters(&self.saved(namespace)?, &action.chain()))
     }
 
     /// Counts the packets from `sources`, other than probes and ICMP errors, whether or not a fault drops them.
@@ -321,9 +321,9 @@ impl Firewall {
 }
 
 /// The matches for other faults' probes: their datagrams, and the connections that confirm resets.
-fn passes(treatment: Treatment) -> impl Iterator<Item = String> {
+fn passes(action: FirewallAction) -> impl Iterator<Item = String> {
     let others = Channel::ALL.into_iter();
-    let others = others.filter(move |channel| !treatment.channels().contains(channel));
+    let others = others.filter(move |channel| !action.channels().contains(channel));
     others.flat_map(|channel| {
         let port = channel.port();
         let mut rules = vec![format!("-p udp --dport {port}")];
@@ -355,14 +355,14 @@ pub(crate) fn run(
     if output.status.success() {
         return Ok(output);
     }
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    let complaint = complaint
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let stderr = stderr
         .trim()
         .lines()
         .next()
         .unwrap_or("no error message")
         .to_owned();
-    Err(FirewallError::Refused { program, complaint })
+    Err(FirewallError::Refused { program, stderr })
 }
 
 fn run_with_input(mut command: Command, input: &str) -> io::Result<Output> {
@@ -393,9 +393,9 @@ pub(crate) fn find(program: &'static str) -> Result<PathBuf, FirewallError> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let system = ["/usr/sbin", "/sbin", "/usr/local/sbin"].map(PathBuf::from);
     std::env::split_paths(&path)
-        .filter(|folder| folder.is_absolute())
+        .filter(|directory| directory.is_absolute())
         .chain(system)
-        .map(|folder| folder.join(program))
+        .map(|directory| directory.join(program))
         .find(|file| is_executable(file))
         .ok_or(FirewallError::Missing(program))
 }
@@ -441,7 +441,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counters_are_read_from_the_own_chain_only() {
+    fn counters_are_read_only_from_the_requested_chain() {
         let saved = "# Generated by iptables-save\n*filter\n:INPUT ACCEPT [9:540]\n:SPLITBRAIN-CUT - [0:0]\n\
                      [140:8400] -A INPUT -j SPLITBRAIN-CUT\n\
                      [9:99] -A SPLITBRAIN-CUT -p udp -m udp --dport 7702 -j RETURN\n\
@@ -466,12 +466,12 @@ mod tests {
             (Ipv4Addr::new(10, 77, 0, 3), count(0, 0)),
         ];
         assert_eq!(
-            parse_counters(saved, &Treatment::Drop.chain()),
+            parse_counters(saved, &FirewallAction::Drop.chain()),
             BTreeMap::from(cut)
         );
         let reset = [(Ipv4Addr::new(10, 77, 0, 2), count(0, 7))];
         assert_eq!(
-            parse_counters(saved, &Treatment::Reset.chain()),
+            parse_counters(saved, &FirewallAction::Reset.chain()),
             BTreeMap::from(reset)
         );
         let both = Count {
@@ -480,18 +480,18 @@ mod tests {
             dropped_to: 6,
         };
         assert_eq!(
-            parse_counters(saved, &Treatment::SeverBothWays.chain()),
+            parse_counters(saved, &FirewallAction::SeverBidirectional.chain()),
             BTreeMap::from([(Ipv4Addr::new(10, 77, 0, 254), both)])
         );
         let lost = [(Ipv4Addr::new(10, 77, 0, 2), count(50, 6))];
         assert_eq!(
-            parse_counters(saved, &Treatment::DropShare(10).chain()),
+            parse_counters(saved, &FirewallAction::DropFraction(10).chain()),
             BTreeMap::from(lost)
         );
     }
 
     #[test]
-    fn a_missing_tool_is_named_with_its_mend() {
+    fn a_missing_tool_is_reported_with_its_fix() {
         let error = find("no-such-tool-of-splitbrain").unwrap_err();
         assert!(matches!(
             error,

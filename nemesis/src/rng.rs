@@ -21,11 +21,11 @@ pub(crate) fn from_seed_and_stream(seed: u64, stream: u64) -> ChaCha8Rng {
 /// A number in `0..bound`, all equally likely. `bound` must not be 0.
 pub(crate) fn below(bound: u64, rng: &mut ChaCha8Rng) -> u64 {
     // Reject values from the incomplete last interval, which would favor small numbers.
-    let unfair = (u64::MAX - bound + 1) % bound;
+    let rejected = (u64::MAX - bound + 1) % bound;
     loop {
-        let draw = rng.next_u64();
-        if draw <= u64::MAX - unfair {
-            return draw % bound;
+        let sample = rng.next_u64();
+        if sample <= u64::MAX - rejected {
+            return sample % bound;
         }
     }
 }
@@ -78,28 +78,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn draws_stay_in_range_and_reach_its_ends() {
+    fn samples_stay_in_range_and_reach_both_bounds() {
         let mut rng = from_seed(7);
-        let draws: Vec<u64> = (0..200).map(|_| between(3, 6, &mut rng)).collect();
+        let samples: Vec<u64> = (0..200).map(|_| between(3, 6, &mut rng)).collect();
         for value in 3..=6 {
-            assert!(draws.contains(&value));
+            assert!(samples.contains(&value));
         }
-        assert!(draws.iter().all(|draw| (3..=6).contains(draw)));
+        assert!(samples.iter().all(|sample| (3..=6).contains(sample)));
         assert_eq!(between(9, 2, &mut rng), 9);
     }
 
     #[test]
-    fn a_consistent_draw_changes_only_to_a_new_number() {
-        let draw = |bound, seed| below_consistently(bound, &mut from_seed(seed));
+    fn a_consistent_sample_changes_only_to_a_new_number() {
+        let sample = |bound, seed| below_consistently(bound, &mut from_seed(seed));
         for seed in 0..200 {
-            let (before, after) = (draw(10, seed), draw(12, seed));
+            let (before, after) = (sample(10, seed), sample(12, seed));
             assert!(before < 10 && (after == before || (10..12).contains(&after)));
         }
-        assert!((0..10).all(|number| (0..200).any(|seed| draw(10, seed) == number)));
+        assert!((0..10).all(|number| (0..200).any(|seed| sample(10, seed) == number)));
     }
 
     #[test]
-    fn a_seed_means_one_order_for_ever() {
+    fn the_shuffle_of_a_seed_is_stable() {
         let mut items: Vec<u8> = (0..8).collect();
         shuffle(&mut items, &mut from_seed(42));
         let mut again: Vec<u8> = (0..8).collect();

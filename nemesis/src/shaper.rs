@@ -4,13 +4,13 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::firewall::{self, FirewallError, Treatment};
+use crate::firewall::{self, FirewallAction, FirewallError};
 use crate::network::Namespace;
 
 /// The limited class. Unclassified packets are sent immediately.
 const CLASS: &str = "1:4";
 /// The firewall treatment that assigns packets to it.
-pub(crate) const TREATMENT: Treatment = Treatment::Classify(CLASS);
+pub(crate) const FIREWALL_ACTION: FirewallAction = FirewallAction::Classify(CLASS);
 /// The size of the bucket, in bytes, which is a little more than two packets.
 pub(crate) const BURST_BYTES: u64 = 4_096;
 /// The maximum queueing delay, in milliseconds. A packet that would wait longer is dropped.
@@ -74,7 +74,7 @@ impl Shaper {
         namespace: Option<&Namespace>,
         link: &str,
     ) -> Result<Option<u64>, FirewallError> {
-        Ok(parse_waits(&self.shown(namespace, link)?))
+        Ok(parse_waits(&self.show_qdiscs(namespace, link)?))
     }
 
     /// Whether any part of a limit is installed.
@@ -82,10 +82,10 @@ impl Shaper {
     /// # Errors
     /// If tc fails.
     pub(crate) fn is_shaped(&self, namespace: Option<&Namespace>, link: &str) -> Result<bool, FirewallError> {
-        Ok(self.shown(namespace, link)?.contains("qdisc htb 1:"))
+        Ok(self.show_qdiscs(namespace, link)?.contains("qdisc htb 1:"))
     }
 
-    fn shown(&self, namespace: Option<&Namespace>, link: &str) -> Result<String, FirewallError> {
+    fn show_qdiscs(&self, namespace: Option<&Namespace>, link: &str) -> Result<String, FirewallError> {
         let mut command = Command::new(&self.tc);
         command.args(["-s", "qdisc", "show", "dev", link]);
         let output = firewall::run(namespace, command, "")?;
@@ -94,8 +94,8 @@ impl Shaper {
 }
 
 /// Reads `qdisc tbf 40: ...`, and on the next line `... (dropped 0, overlimits 7 requeues 0)`.
-fn parse_waits(shown: &str) -> Option<u64> {
-    let (_, of_bucket) = shown.split_once("qdisc tbf ")?;
+fn parse_waits(show_qdiscs: &str) -> Option<u64> {
+    let (_, of_bucket) = show_qdiscs.split_once("qdisc tbf ")?;
     let (_, waits) = of_bucket.split_once("overlimits ")?;
     waits.split_whitespace().next()?.parse().ok()
 }
@@ -105,12 +105,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_are_those_of_the_bucket() {
-        let shown = "qdisc htb 1: root refcnt 3 r2q 10 default 0 direct_packets_stat 0\n \
+    fn waits_are_read_from_the_token_bucket() {
+        let show_qdiscs = "qdisc htb 1: root refcnt 3 r2q 10 default 0 direct_packets_stat 0\n \
                      Sent 9 bytes 1 pkt (dropped 0, overlimits 99 requeues 0)\n\
                      qdisc tbf 40: parent 1:4 rate 1Mbit burst 4Kb lat 200ms\n \
                      Sent 0 bytes 0 pkt (dropped 2, overlimits 7 requeues 0)\n";
-        assert_eq!(parse_waits(shown), Some(7));
+        assert_eq!(parse_waits(show_qdiscs), Some(7));
         assert_eq!(
             parse_waits("qdisc noqueue 0: root refcnt 2\n overlimits 1\n"),
             None

@@ -455,7 +455,7 @@ impl<'a> Conductor<'a> {
             let NodeState::Died(death) = self.arena.nodes.state(node).map_err(ConductError::Watch)? else {
                 continue;
             };
-            if self.arena.nodes.is_excused(&death) {
+            if self.arena.nodes.is_exit_explained(&death) {
                 // On a FUSE disk, an armed trigger would take the revert for an operation of the node.
                 if self.armed.is_none() || self.arena.nodes.disk(node).is_none() {
                     revert_and_restart(self.arena, node).map_err(ConductError::Watch)?;

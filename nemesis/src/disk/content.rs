@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hole_takes_no_room() {
+    fn a_hole_uses_no_space() {
         let mut content = Content::default();
         content.write(1 << 30, b"end");
         assert_eq!(content.parts().collect::<Vec<_>>(), [(1 << 30, &b"end"[..])]);
@@ -115,12 +115,12 @@ mod tests {
 
     /// Offsets near page boundaries.
     fn place() -> impl Strategy<Value = usize> {
-        (0..4_usize, 0..5_usize).prop_map(|(page, beside)| (page * PAGE + beside).saturating_sub(2))
+        (0..4_usize, 0..5_usize).prop_map(|(page, delta)| (page * PAGE + delta).saturating_sub(2))
     }
 
     proptest! {
         #[test]
-        fn it_holds_what_plain_bytes_do(steps in prop::collection::vec((any::<bool>(), place(), place(), place()), 1..12)) {
+        fn content_matches_a_plain_byte_vector(steps in prop::collection::vec((any::<bool>(), place(), place(), place()), 1..12)) {
             let (mut content, mut plain) = (Content::default(), Vec::new());
             for (byte, (writes, at, size, from)) in (1..).zip(steps) {
                 if writes {

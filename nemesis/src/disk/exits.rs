@@ -37,11 +37,11 @@ impl Disk {
     /// Whether a fault of this disk may account for an exit. That requires a disk that is corrupted or has rejected
     /// requests. The message of the exit must name that error, or be no crash report and come with a nonzero status.
     #[must_use]
-    pub fn excuses(&self, death: &Death) -> bool {
-        self.classify(death).is_some()
+    pub fn explains_exit(&self, exit: &Death) -> bool {
+        self.classify(exit).is_some()
     }
 
-    pub(crate) fn classify(&self, death: &Death) -> Option<ExitClass> {
+    pub(crate) fn classify(&self, exit: &Death) -> Option<ExitClass> {
         let state = self.state();
         let has_rejected = state.refusal.is_some() && state.refused > 0 || state.grace_periods > 0;
         let (is_corrupted, mark) = (state.corrupted, state.logs.clone());
@@ -53,14 +53,14 @@ impl Disk {
         };
         let recent = mark
             .as_ref()
-            .map_or_else(|| death.last_lines.clone(), LogMark::lines);
-        let message = death.message(&recent);
+            .map_or_else(|| exit.last_lines.clone(), LogMark::lines);
+        let message = exit.message(&recent);
         if cause.is_named_by(&message) {
             return Some(ExitClass::Injected);
         }
         let has_logged = !recent.is_empty() || mark.is_some_and(|mark| mark.is_partial);
         // A shell reports a signal as 128 plus its number.
-        let is_deliberate = death
+        let is_deliberate = exit
             .status
             .code()
             .is_some_and(|code| !matches!(code, 0 | 132..=136));

@@ -22,9 +22,9 @@ use fuser::{
 use nix::errno::Errno;
 
 use super::image::{INODES_MAX, NAME_MAX};
-use super::inode::{Body, File, Folder, Ino};
+use super::inode::{Body, Directory, File, Ino};
 use super::power::SyncCall;
-use super::state::{Doing, Settings, State, body_of};
+use super::state::{RequestClass, Settings, State, body_of};
 use super::watch::Subject;
 use super::{Disk, Refusal};
 use crate::schedule::FileOp;
@@ -80,7 +80,7 @@ fn finish_open(opened: Result<FileHandle, Errno>, reply: ReplyOpen) {
 fn kind(body: &Body) -> FileType {
     match body {
         Body::File(_) => FileType::RegularFile,
-        Body::Folder(_) => FileType::Directory,
+        Body::Directory(_) => FileType::Directory,
         Body::Link(_) => FileType::Symlink,
         Body::Socket => FileType::Socket,
         Body::Pipe => FileType::NamedPipe,
@@ -93,17 +93,17 @@ fn attr(state: &State, ino: Ino) -> Result<FileAttr, Errno> {
         ino: INodeNo(ino),
         size: inode.len(),
         blocks: inode.room().div_ceil(BLOCK),
-        atime: inode.about.accessed,
-        mtime: inode.about.modified,
-        ctime: inode.about.changed,
+        atime: inode.attributes.accessed,
+        mtime: inode.attributes.modified,
+        ctime: inode.attributes.changed,
         // Linux does not ask a FUSE file system for it.
         crtime: SystemTime::UNIX_EPOCH,
         kind: kind(&inode.body),
-        perm: inode.about.mode,
+        perm: inode.attributes.mode,
         // As on btrfs, a link count of 1 means that a directory's subdirectories are not counted.
-        nlink: if inode.is_folder() { 1 } else { inode.links },
-        uid: inode.about.owner.user,
-        gid: inode.about.owner.group,
+        nlink: if inode.is_directory() { 1 } else { inode.links },
+        uid: inode.attributes.owner.user,
+        gid: inode.attributes.owner.group,
         rdev: 0,
         blksize: 4096,
         flags: 0,
@@ -135,7 +135,9 @@ impl Server {
         };
         let (admitted, last, delay) = {
             let mut state = self.disk.state();
-            let admitted = state.is_open(handle).and_then(|()| state.admit(by, Doing::Using));
+            let admitted = state
+                .is_open(handle)
+                .and_then(|()| state.admit(by, RequestClass::Other));
             (
                 admitted,
                 state.image.journal.last,
@@ -170,14 +172,14 @@ impl Server {
 
     fn make(&self, by: &Request, at: (Ino, &OsStr), body: Body, mode: u32, reply: ReplyEntry) {
         let mut state = self.disk.state();
-        let made = state.make(by, at, body, mode);
-        finish_entry(&state, made, reply);
+        let created = state.make(by, at, body, mode);
+        finish_entry(&state, created, reply);
     }
 
-    fn remove(&self, by: &Request, parent: Ino, name: &OsStr, is_folder: bool, reply: ReplyEmpty) {
+    fn remove(&self, by: &Request, parent: Ino, name: &OsStr, is_directory: bool, reply: ReplyEmpty) {
         let removed = self.watched(FileOp::Unlink, Subject::Entry(parent, name), |state| {
-            state.admit(by, Doing::Using)?;
-            state.image.remove(parent, name, is_folder)
+            state.admit(by, RequestClass::Other)?;
+            state.image.remove(parent, name, is_directory)
         });
         finish(removed, reply);
     }
@@ -254,7 +256,7 @@ impl Filesystem for Server {
 
     fn readlink(&self, by: &Request, ino: INodeNo, reply: ReplyData) {
         let mut state = self.disk.state();
-        let admitted = state.admit(by, Doing::Using);
+        let admitted = state.admit(by, RequestClass::Other);
         match admitted.and_then(|()| Ok(&state.image.get(ino.0)?.body)) {
             Ok(Body::Link(target)) => reply.data(target.as_os_str().as_bytes()),
             Ok(_) => reply.error(fuser::Errno::EINVAL),
@@ -279,7 +281,7 @@ impl Filesystem for Server {
     }
 
     fn mkdir(&self, by: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, reply: ReplyEntry) {
-        let body = Body::Folder(Folder::default());
+        let body = Body::Directory(Directory::default());
         self.make(by, (parent.0, name), body, mode & !umask, reply);
     }
 
@@ -316,7 +318,7 @@ impl Filesystem for Server {
             return reply.error(fuser::Errno::EINVAL);
         }
         let renamed = self.watched(FileOp::Rename, Subject::Entry(new_parent.0, new_name), |state| {
-            state.admit(by, Doing::Using)?;
+            state.admit(by, RequestClass::Other)?;
             let replace = flags.bits() & NO_REPLACE == 0;
             state
                 .image
@@ -339,12 +341,12 @@ impl Filesystem for Server {
         _: i32,
         reply: ReplyCreate,
     ) {
-        let made = self.watched(FileOp::Create, Subject::Entry(parent.0, name), |state| {
+        let created = self.watched(FileOp::Create, Subject::Entry(parent.0, name), |state| {
             let ino = state.make(by, (parent.0, name), Body::File(File::default()), mode & !umask)?;
             let handle = state.open(by, ino)?;
             Ok((attr(state, ino)?, handle))
         });
-        match made {
+        match created {
             Ok((attr, handle)) => reply.created(&TTL, &attr, Generation(0), handle, FopenFlags::empty()),
             Err(error) => reply.error(errno(error)),
         }
@@ -423,7 +425,7 @@ impl Filesystem for Server {
     }
 
     fn opendir(&self, by: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        finish_open(self.disk.state().open_folder(by, ino.0), reply);
+        finish_open(self.disk.state().open_directory(by, ino.0), reply);
     }
 
     fn readdir(&self, by: &Request, ino: INodeNo, handle: FileHandle, at: u64, mut reply: ReplyDirectory) {
@@ -441,7 +443,7 @@ impl Filesystem for Server {
     }
 
     fn releasedir(&self, _: &Request, ino: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
-        self.disk.state().close_folder(ino.0, handle);
+        self.disk.state().close_directory(ino.0, handle);
         reply.ok();
     }
 

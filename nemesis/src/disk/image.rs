@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use nix::errno::Errno;
 
 use super::content::Content;
-use super::inode::{Attributes, Body, Change, File, Folder, Ino, Inode, Owner};
+use super::inode::{Attributes, Body, Change, Directory, File, Ino, Inode, Owner};
 use super::journal::{Journal, Undo};
 
 /// The root directory.
@@ -22,9 +22,9 @@ pub(super) const NAME_MAX: usize = 255;
 /// The maximum number of inodes.
 pub(super) const INODES_MAX: usize = 1 << 20;
 /// The mode bit of a directory whose new entries inherit its group (`S_ISGID`).
-const GROUP_STICKS: u16 = 0o2000;
+const SETGID: u16 = 0o2000;
 /// The age at which the access time of an unmodified file is updated.
-const READ_NOTED_EVERY: Duration = Duration::from_secs(24 * 3600);
+const ATIME_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// The content of a disk.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Image {
     /// An empty disk that holds at most `capacity` bytes.
     pub(super) fn new(capacity: u64) -> Self {
         let time = SystemTime::UNIX_EPOCH;
-        let root = Body::Folder(Folder::default());
+        let root = Body::Directory(Directory::default());
         let mut root = Inode::new(root, 0o755, Owner::default(), time);
         (root.links, root.links_durable) = (1, 1);
         Self {
@@ -80,16 +80,16 @@ impl Image {
         self.inodes.get_mut(&ino).ok_or(Errno::ENOENT)
     }
 
-    pub(super) fn folder(&self, ino: Ino) -> Result<&Folder, Errno> {
+    pub(super) fn directory(&self, ino: Ino) -> Result<&Directory, Errno> {
         match &self.get(ino)?.body {
-            Body::Folder(folder) => Ok(folder),
+            Body::Directory(directory) => Ok(directory),
             _ => Err(Errno::ENOTDIR),
         }
     }
 
-    pub(super) fn folder_mut(&mut self, ino: Ino) -> Result<&mut Folder, Errno> {
+    pub(super) fn directory_mut(&mut self, ino: Ino) -> Result<&mut Directory, Errno> {
         match &mut self.get_mut(ino)?.body {
-            Body::Folder(folder) => Ok(folder),
+            Body::Directory(directory) => Ok(directory),
             _ => Err(Errno::ENOTDIR),
         }
     }
@@ -97,7 +97,7 @@ impl Image {
     pub(super) fn file(&self, ino: Ino) -> Result<&File, Errno> {
         match &self.get(ino)?.body {
             Body::File(file) => Ok(file),
-            Body::Folder(_) => Err(Errno::EISDIR),
+            Body::Directory(_) => Err(Errno::EISDIR),
             _ => Err(Errno::EINVAL),
         }
     }
@@ -105,7 +105,7 @@ impl Image {
     pub(super) fn file_mut(&mut self, ino: Ino) -> Result<&mut File, Errno> {
         match &mut self.get_mut(ino)?.body {
             Body::File(file) => Ok(file),
-            Body::Folder(_) => Err(Errno::EISDIR),
+            Body::Directory(_) => Err(Errno::EISDIR),
             _ => Err(Errno::EINVAL),
         }
     }
@@ -115,17 +115,21 @@ impl Image {
         if name.len() > NAME_MAX {
             return Err(Errno::ENAMETOOLONG);
         }
-        self.folder(parent)?.now.get(name).copied().ok_or(Errno::ENOENT)
+        self.directory(parent)?
+            .now
+            .get(name)
+            .copied()
+            .ok_or(Errno::ENOENT)
     }
 
-    /// Every file that programs see below `folder`, with its relative path.
-    pub(super) fn files_below(&self, folder: Ino) -> Vec<(Ino, PathBuf)> {
-        let (mut found, mut folders) = (Vec::new(), vec![(folder, PathBuf::new())]);
-        while let Some((folder, path)) = folders.pop() {
-            let entries = self.folder(folder).map(|folder| &folder.now);
+    /// Every file that programs see below `directory`, with its relative path.
+    pub(super) fn files_below(&self, directory: Ino) -> Vec<(Ino, PathBuf)> {
+        let (mut found, mut directories) = (Vec::new(), vec![(directory, PathBuf::new())]);
+        while let Some((directory, path)) = directories.pop() {
+            let entries = self.directory(directory).map(|directory| &directory.now);
             for (name, ino) in entries.into_iter().flatten() {
                 match self.inodes.get(ino).map(|inode| &inode.body) {
-                    Some(Body::Folder(_)) => folders.push((*ino, path.join(name))),
+                    Some(Body::Directory(_)) => directories.push((*ino, path.join(name))),
                     Some(Body::File(_)) => found.push((*ino, path.join(name))),
                     _ => {}
                 }
@@ -135,8 +139,8 @@ impl Image {
     }
 
     /// The paths of those that are open or mapped.
-    pub(super) fn open_files_below(&self, folder: Ino) -> Vec<PathBuf> {
-        let files = self.files_below(folder).into_iter();
+    pub(super) fn open_files_below(&self, directory: Ino) -> Vec<PathBuf> {
+        let files = self.files_below(directory).into_iter();
         let open = files.filter(|(ino, _)| self.get(*ino).is_ok_and(|inode| inode.opens > 0));
         open.map(|(_, path)| path).collect()
     }
@@ -181,12 +185,12 @@ impl Image {
                 continue;
             };
             self.used -= inode.room();
-            if let Some(Body::Folder(folder)) = self.inodes.remove(&ino).map(|inode| inode.body) {
-                for child in folder.now.into_values() {
+            if let Some(Body::Directory(directory)) = self.inodes.remove(&ino).map(|inode| inode.body) {
+                for child in directory.now.into_values() {
                     self.inodes.entry(child).and_modify(|inode| inode.links -= 1);
                     maybe.push(child);
                 }
-                for child in folder.durable.into_values() {
+                for child in directory.durable.into_values() {
                     self.inodes
                         .entry(child)
                         .and_modify(|inode| inode.links_durable -= 1);
@@ -209,19 +213,19 @@ impl Image {
             self.has_overflowed = true;
             return Err(Errno::ENOSPC);
         }
-        let above = self.get(parent)?.about;
-        if above.mode & GROUP_STICKS != 0 {
+        let above = self.get(parent)?.attributes;
+        if above.mode & SETGID != 0 {
             owner.group = above.owner.group;
         }
-        if let Body::Folder(folder) = &mut body {
-            folder.parent = parent;
-            mode |= above.mode & GROUP_STICKS;
+        if let Body::Directory(directory) = &mut body {
+            directory.parent = parent;
+            mode |= above.mode & SETGID;
         }
         let ino = self.next;
         let mut inode = Inode::new(body, mode, owner, self.time);
         inode.is_probe = self.get(parent)?.is_probe;
         self.inodes.insert(ino, inode);
-        let named = self.give_name(ino, parent, name);
+        let named = self.add_entry(ino, parent, name);
         match named {
             Ok(()) => self.next += 1,
             Err(_) => drop(self.inodes.remove(&ino)),
@@ -233,45 +237,45 @@ impl Image {
 
     /// Creates a hard link. Directories cannot be linked.
     pub(super) fn link(&mut self, ino: Ino, parent: Ino, name: &OsStr) -> Result<(), Errno> {
-        match self.get(ino)?.is_folder() {
+        match self.get(ino)?.is_directory() {
             true => Err(Errno::EPERM),
-            false => self.give_name(ino, parent, name),
+            false => self.add_entry(ino, parent, name),
         }
     }
 
-    fn give_name(&mut self, ino: Ino, parent: Ino, name: &OsStr) -> Result<(), Errno> {
+    fn add_entry(&mut self, ino: Ino, parent: Ino, name: &OsStr) -> Result<(), Errno> {
         match self.find(parent, name) {
             Ok(_) => return Err(Errno::EEXIST),
             Err(Errno::ENOENT) => {}
             Err(errno) => return Err(errno),
         }
         self.set_entry(parent, name, Some(ino))?;
-        self.note_change_of_names(parent)?;
+        self.record_entry_change(parent)?;
         let inode = self.touch(ino)?;
         inode.links += 1;
-        inode.folders.insert(parent);
+        inode.directories.insert(parent);
         Ok(())
     }
 
     /// Removes a directory entry. A directory must be empty.
-    pub(super) fn remove(&mut self, parent: Ino, name: &OsStr, is_folder: bool) -> Result<(), Errno> {
+    pub(super) fn remove(&mut self, parent: Ino, name: &OsStr, is_directory: bool) -> Result<(), Errno> {
         let ino = self.find(parent, name)?;
-        match (&self.get(ino)?.body, is_folder) {
-            (Body::Folder(folder), true) if !folder.now.is_empty() => return Err(Errno::ENOTEMPTY),
-            (Body::Folder(_), true) => {}
+        match (&self.get(ino)?.body, is_directory) {
+            (Body::Directory(directory), true) if !directory.now.is_empty() => return Err(Errno::ENOTEMPTY),
+            (Body::Directory(_), true) => {}
             (_, true) => return Err(Errno::ENOTDIR),
-            (Body::Folder(_), false) => return Err(Errno::EISDIR),
+            (Body::Directory(_), false) => return Err(Errno::EISDIR),
             _ => {}
         }
         self.set_entry(parent, name, None)?;
-        self.note_change_of_names(parent)?;
+        self.record_entry_change(parent)?;
         let inode = self.touch(ino)?;
         inode.links -= 1;
         if inode.links > 0 {
             // The file's other links become durable no later than this removal. A link followed by an unlink therefore
             // keeps one of the names, as a rename does.
-            let others = inode.folders.clone();
-            self.folder_mut(parent)?.tied.extend(others);
+            let others = inode.directories.clone();
+            self.directory_mut(parent)?.tied.extend(others);
         } else {
             self.journal.deleted_bytes += self.get(ino)?.room();
         }
@@ -292,31 +296,31 @@ impl Image {
             Ok(_) if !replace => return Err(Errno::EEXIST),
             // Two names of one file: POSIX leaves both.
             Ok(same) if same == ino => return Ok(()),
-            Ok(_) => self.remove(new_parent, new_name, self.get(ino)?.is_folder())?,
+            Ok(_) => self.remove(new_parent, new_name, self.get(ino)?.is_directory())?,
             Err(Errno::ENOENT) => {}
             Err(errno) => return Err(errno),
         }
         self.set_entry(parent, name, None)?;
         self.set_entry(new_parent, new_name, Some(ino))?;
         self.journal.merge_from(first_step);
-        self.note_change_of_names(parent)?;
-        self.note_change_of_names(new_parent)?;
+        self.record_entry_change(parent)?;
+        self.record_entry_change(new_parent)?;
         let inode = self.touch(ino)?;
         if parent != new_parent {
-            inode.folders.insert(new_parent);
-            if let Body::Folder(folder) = &mut inode.body {
-                folder.parent = new_parent;
+            inode.directories.insert(new_parent);
+            if let Body::Directory(directory) = &mut inode.body {
+                directory.parent = new_parent;
             }
-            self.folder_mut(parent)?.tied.insert(new_parent);
-            self.folder_mut(new_parent)?.tied.insert(parent);
+            self.directory_mut(parent)?.tied.insert(new_parent);
+            self.directory_mut(new_parent)?.tied.insert(parent);
         }
         Ok(())
     }
 
-    fn note_change_of_names(&mut self, folder: Ino) -> Result<(), Errno> {
+    fn record_entry_change(&mut self, directory: Ino) -> Result<(), Errno> {
         let time = self.time;
-        let about = &mut self.get_mut(folder)?.about;
-        (about.modified, about.changed) = (time, time);
+        let attributes = &mut self.get_mut(directory)?.attributes;
+        (attributes.modified, attributes.changed) = (time, time);
         Ok(())
     }
 
@@ -324,7 +328,7 @@ impl Image {
     fn touch(&mut self, ino: Ino) -> Result<&mut Inode, Errno> {
         let (time, sequence) = (self.time, self.journal.advance());
         let inode = self.get_mut(ino)?;
-        (inode.about.changed, inode.last_change) = (time, sequence);
+        (inode.attributes.changed, inode.last_change) = (time, sequence);
         Ok(inode)
     }
 
@@ -337,10 +341,10 @@ impl Image {
 
     /// Changes attributes.
     pub(super) fn set(&mut self, ino: Ino, change: impl FnOnce(&mut Attributes)) -> Result<(), Errno> {
-        let about = &mut self.touch(ino)?.about;
-        let Attributes { mode, owner, .. } = *about;
-        change(about);
-        match (about.mode, about.owner) == (mode, owner) {
+        let attributes = &mut self.touch(ino)?.attributes;
+        let Attributes { mode, owner, .. } = *attributes;
+        change(attributes);
+        match (attributes.mode, attributes.owner) == (mode, owner) {
             true => Ok(()),
             false => self.record(ino, Undo::Access { ino, mode, owner }),
         }
@@ -350,10 +354,10 @@ impl Image {
     /// modification, and once a day.
     pub(super) fn read(&mut self, ino: Ino, at: u64, size: usize) -> Result<Vec<u8>, Errno> {
         let time = self.time;
-        let about = &mut self.get_mut(ino)?.about;
-        let age = time.duration_since(about.accessed).unwrap_or_default();
-        if about.accessed <= about.modified || age > READ_NOTED_EVERY {
-            about.accessed = time;
+        let attributes = &mut self.get_mut(ino)?.attributes;
+        let age = time.duration_since(attributes.accessed).unwrap_or_default();
+        if attributes.accessed <= attributes.modified || age > ATIME_INTERVAL {
+            attributes.accessed = time;
             self.get_mut(ino)?.last_change = self.journal.advance();
         }
         Ok(self
@@ -403,7 +407,7 @@ impl Image {
             self.record_allocation(ino)?;
         }
         let time = self.time;
-        self.set(ino, |about| about.modified = time)
+        self.set(ino, |attributes| attributes.modified = time)
     }
 
     /// Accounts for the space that a file needs to extend to `end`.

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::content::Content;
 use super::journal::Sequence;
-use super::power::{Lost, Tail};
+use super::power::{Discarded, Tail};
 use crate::rng;
 
 /// An inode number. Numbers are never reused.
@@ -23,8 +23,8 @@ pub(super) const SECTOR: usize = 512;
 #[derive(Debug)]
 pub(super) struct Inode {
     pub(super) body: Body,
-    pub(super) about: Attributes,
-    pub(super) about_durable: Attributes,
+    pub(super) attributes: Attributes,
+    pub(super) durable_attributes: Attributes,
     /// The number of links that programs see, and the number that are durable.
     pub(super) links: u32,
     pub(super) links_durable: u32,
@@ -37,7 +37,7 @@ pub(super) struct Inode {
     /// Whether it belongs to the harness's probes. They bypass the journal, so that they do not change what a node loses.
     pub(super) is_probe: bool,
     /// Every directory that has ever linked to it.
-    pub(super) folders: BTreeSet<Ino>,
+    pub(super) directories: BTreeSet<Ino>,
     pub(super) opens: u64,
     /// The kernel's lookup count.
     pub(super) lookups: u64,
@@ -46,7 +46,7 @@ pub(super) struct Inode {
 #[derive(Debug)]
 pub(super) enum Body {
     File(File),
-    Folder(Folder),
+    Directory(Directory),
     /// A symbolic link and its target, which never changes.
     Link(PathBuf),
     /// A Unix socket. Its traffic passes only through the kernel.
@@ -92,7 +92,7 @@ pub(super) enum Change {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Folder {
+pub(super) struct Directory {
     pub(super) now: BTreeMap<OsString, Ino>,
     pub(super) durable: BTreeMap<OsString, Ino>,
     pub(super) parent: Ino,
@@ -102,7 +102,7 @@ pub(super) struct Folder {
 
 impl Inode {
     pub(super) fn new(body: Body, mode: u16, owner: Owner, time: SystemTime) -> Self {
-        let about = Attributes {
+        let attributes = Attributes {
             mode,
             owner,
             accessed: time,
@@ -111,16 +111,16 @@ impl Inode {
         };
         Self {
             body,
-            about,
+            attributes,
             // An inode with a durable name always has a mode and an owner.
-            about_durable: about,
+            durable_attributes: attributes,
             links: 0,
             links_durable: 0,
             links_journaled: 0,
             last_change: 0,
             last_allocation: 0,
             is_probe: false,
-            folders: BTreeSet::new(),
+            directories: BTreeSet::new(),
             opens: 0,
             lookups: 0,
         }
@@ -130,7 +130,7 @@ impl Inode {
         match &self.body {
             Body::File(file) => file.now.len() as u64,
             Body::Link(target) => target.as_os_str().len() as u64,
-            Body::Folder(_) | Body::Socket | Body::Pipe => 0,
+            Body::Directory(_) | Body::Socket | Body::Pipe => 0,
         }
     }
 
@@ -142,8 +142,8 @@ impl Inode {
         }
     }
 
-    pub(super) fn is_folder(&self) -> bool {
-        matches!(self.body, Body::Folder(_))
+    pub(super) fn is_directory(&self) -> bool {
+        matches!(self.body, Body::Directory(_))
     }
 }
 
@@ -227,7 +227,7 @@ impl File {
     }
 
     /// A power failure under the strict model: at most a prefix of the unsynced changes survives.
-    pub(super) fn lose_bytes(&mut self, tail: Tail, rng: &mut ChaCha8Rng, lost: &mut Lost) {
+    pub(super) fn lose_bytes(&mut self, tail: Tail, rng: &mut ChaCha8Rng, lost: &mut Discarded) {
         let total = self.unsynced_bytes();
         let mut left = match tail {
             // A torn write loses at least one byte.

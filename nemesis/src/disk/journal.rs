@@ -22,7 +22,7 @@ pub(super) type Sequence = u64;
 pub(super) enum Undo {
     /// A directory entry was added, replaced or removed.
     Entry {
-        folder: Ino,
+        directory: Ino,
         name: OsString,
         before: Option<Ino>,
     },
@@ -86,14 +86,26 @@ impl Image {
     }
 
     /// Sets or removes a directory entry, and records that. The caller adjusts the link counts.
-    pub(super) fn set_entry(&mut self, folder: Ino, name: &OsStr, ino: Option<Ino>) -> Result<(), Errno> {
-        let before = self.replace_entry(folder, name, ino)?;
+    pub(super) fn set_entry(&mut self, directory: Ino, name: &OsStr, ino: Option<Ino>) -> Result<(), Errno> {
+        let before = self.replace_entry(directory, name, ino)?;
         let name = name.to_owned();
-        self.record(folder, Undo::Entry { folder, name, before })
+        self.record(
+            directory,
+            Undo::Entry {
+                directory,
+                name,
+                before,
+            },
+        )
     }
 
-    fn replace_entry(&mut self, folder: Ino, name: &OsStr, ino: Option<Ino>) -> Result<Option<Ino>, Errno> {
-        let entries = &mut self.folder_mut(folder)?.now;
+    fn replace_entry(
+        &mut self,
+        directory: Ino,
+        name: &OsStr,
+        ino: Option<Ino>,
+    ) -> Result<Option<Ino>, Errno> {
+        let entries = &mut self.directory_mut(directory)?.now;
         Ok(match ino {
             Some(ino) => entries.insert(name.to_owned(), ino),
             None => entries.remove(name),
@@ -151,8 +163,12 @@ impl Image {
 
     fn undo(&mut self, undo: &Undo) -> Result<(), Errno> {
         match undo {
-            Undo::Entry { folder, name, before } => {
-                if let Some(after) = self.replace_entry(*folder, name, *before)? {
+            Undo::Entry {
+                directory,
+                name,
+                before,
+            } => {
+                if let Some(after) = self.replace_entry(*directory, name, *before)? {
                     self.get_mut(after)?.links -= 1;
                 }
                 if let Some(before) = before {
@@ -165,8 +181,8 @@ impl Image {
                 unsynced.truncate(unsynced.partition_point(|(sequence, _)| sequence < change));
             }
             Undo::Access { ino, mode, owner } => {
-                let about = &mut self.get_mut(*ino)?.about;
-                (about.mode, about.owner) = (*mode, *owner);
+                let attributes = &mut self.get_mut(*ino)?.attributes;
+                (attributes.mode, attributes.owner) = (*mode, *owner);
             }
         }
         Ok(())

@@ -33,7 +33,7 @@ fn files(image: &Image) -> Vec<(Ino, PathBuf)> {
         .map_or(Vec::new(), |data| image.files_below(data))
 }
 
-fn shown(path: &Path) -> String {
+fn display_path(path: &Path) -> String {
     format!("`{}`", path.to_string_lossy().escape_debug())
 }
 
@@ -46,8 +46,12 @@ fn renames(node: Node, inventory: &Inventory, remaining: &[(Ino, PathBuf)]) -> V
     let rename = |Before { ino, path, .. }: &Before| {
         let what = match (at_path.get(path), of_file.get(ino)) {
             (Some(same), _) if *same == ino => return None,
-            (_, Some(earlier)) => format!("the rename of {} to {}", shown(earlier), shown(path)),
-            (Some(_), None) => format!("the replacement of {}", shown(path)),
+            (_, Some(earlier)) => format!(
+                "the rename of {} to {}",
+                display_path(earlier),
+                display_path(path)
+            ),
+            (Some(_), None) => format!("the replacement of {}", display_path(path)),
             (None, None) => return None,
         };
         Some(format!("{node} lost {what}, whose directory it had not synced"))
@@ -126,7 +130,10 @@ impl Disk {
             let when = before.since_sync.map_or("never synced".to_owned(), |time| {
                 format!("last synced {} ms earlier", time.as_millis())
             });
-            format!("{node} lost {what} {}, which it had {when}", shown(&before.path))
+            format!(
+                "{node} lost {what} {}, which it had {when}",
+                display_path(&before.path)
+            )
         }));
         if let Some(more @ 1..) = losses.len().checked_sub(FILES_MAX) {
             sentences.push(format!("{node} lost data of {more} more files"));
@@ -140,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rename_is_named_if_the_file_has_its_earlier_name_or_its_predecessor_is_back() {
+    fn a_rename_is_reported_if_the_old_name_or_the_replaced_file_is_restored() {
         let before = |(ino, path): (Ino, &str)| Before {
             ino,
             path: path.into(),

@@ -43,14 +43,14 @@
 //! al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020). No system that recovers from what it reads
 //! back survives that, so modeling it would blame every system for the kernel's behavior.
 
-mod apart;
 mod content;
 mod exits;
+mod export;
+mod fd_table;
 mod fuse;
 mod image;
 mod inode;
 mod journal;
-mod keep;
 mod losses;
 mod power;
 mod probe;
@@ -74,16 +74,16 @@ use nix::sys::stat::Mode;
 use nix::sys::statvfs::statvfs;
 use std::os::fd::AsRawFd as _;
 
-use apart::apart;
 pub(crate) use exits::GracePeriod;
+use fd_table::in_private_fd_table;
 pub use losses::{DATA_LOSS, NO_SYNC};
-pub use power::{Lost, Model, Tail};
-pub use probe::Planted;
+pub use power::{Discarded, Model, Tail};
+pub use probe::ProbeFile;
 
 use crate::rng;
 use content::Content;
 use image::{Image, ROOT};
-use inode::{Body, Folder, Ino, Owner};
+use inode::{Body, Directory, Ino, Owner};
 use state::State;
 
 /// The capacity of a disk in bytes, limited because it is held in memory. A node that writes more gets `ENOSPC`.
@@ -164,7 +164,7 @@ pub struct Corrupted {
     before: Content,
     after: Content,
     /// A description of the corruption.
-    pub told: String,
+    pub description: String,
 }
 
 /// The minimum size of a file in which a bit is flipped, in bytes. Records must follow the bit, so that the node can
@@ -199,17 +199,21 @@ impl Mount {
             root: root.to_owned(),
             model,
         };
-        let made = {
+        let created = {
             let mut state = disk.state();
-            let (image, body, owner) = (&mut state.image, Body::Folder(Folder::default()), own());
-            let owned = image.set(ROOT, |about| about.owner = owner);
+            let (image, body, owner) = (
+                &mut state.image,
+                Body::Directory(Directory::default()),
+                current_owner(),
+            );
+            let owned = image.set(ROOT, |attributes| attributes.owner = owner);
             owned
                 .and_then(|()| image.make(ROOT, DATA.as_ref(), body, 0o755, owner))
                 .and_then(|_| image.settle())
                 .and_then(|()| image.get_mut(ROOT))
                 .map(|root| root.is_probe = true)
         };
-        made.map_err(|errno| DiskError::io("preparing")(errno.into()))?;
+        created.map_err(|errno| DiskError::io("preparing")(errno.into()))?;
         let mut config = Config::default();
         config.mount_options = vec![
             MountOption::FSName("splitbrain".to_owned()),
@@ -240,7 +244,7 @@ impl Mount {
                 .image
                 .find(ROOT, DATA.as_ref())
                 .map_err(io::Error::from)
-                .and_then(|data| keep::copy(&state.image, data, to))
+                .and_then(|data| export::copy(&state.image, data, to))
         };
         copied.map_err(DiskError::io("copying the files of"))
     }
@@ -285,7 +289,7 @@ impl Disk {
 
     /// Cuts the power: open handles become invalid, and syncs in progress have no effect. Call
     /// [`lose_power`](Self::lose_power) next.
-    pub fn go_dark(&self) {
+    pub fn cut_power(&self) {
         self.state().image.epoch += 1;
     }
 
@@ -306,9 +310,9 @@ impl Disk {
     ///
     /// # Errors
     /// If the disk does not respond.
-    pub fn lose_power(&self, model: Model, tail: Tail, seed: u64) -> Result<Lost, DiskError> {
+    pub fn lose_power(&self, model: Model, tail: Tail, seed: u64) -> Result<Discarded, DiskError> {
         // One thread serves all requests in order: once it has responded to this one, none from a dead process is left.
-        self.answer()?;
+        self.wait_for_response()?;
         if self.missed_syncs().is_some() {
             self.settle()?;
         }
@@ -320,8 +324,8 @@ impl Disk {
     }
 
     /// Waits until the disk has responded to a request.
-    fn answer(&self) -> Result<(), DiskError> {
-        apart(|| Ok(statvfs(&self.root).map(|_| ())?)).map_err(DiskError::io("querying"))
+    fn wait_for_response(&self) -> Result<(), DiskError> {
+        in_private_fd_table(|| Ok(statvfs(&self.root).map(|_| ())?)).map_err(DiskError::io("querying"))
     }
 
     /// Starts rejecting requests. Returns `false`, and changes nothing, if the disk already rejects some.
@@ -388,7 +392,7 @@ impl Disk {
     /// Corrupts the node's largest file, ignoring trailing zeros. Returns `None` if no file is large enough. The
     /// processes that used the disk must have exited, and their writes count as synced.
     pub fn corrupt(&self, corruption: Corruption, seed: u64) -> Result<Option<Corrupted>, DiskError> {
-        self.answer()?;
+        self.wait_for_response()?;
         let mut state = self.state();
         let corrupted = corrupt(&mut state.image, corruption, seed)
             .map_err(|errno| DiskError::io("corrupting a file of")(errno.into()))?;
@@ -410,7 +414,7 @@ impl Disk {
 }
 
 /// The owner of an empty disk, which is the user of the process that serves it.
-fn own() -> Owner {
+fn current_owner() -> Owner {
     Owner {
         user: nix::unistd::getuid().as_raw(),
         group: nix::unistd::getgid().as_raw(),
@@ -427,7 +431,7 @@ fn corrupt(image: &mut Image, corruption: Corruption, seed: u64) -> Result<Optio
     let before = image.file(ino)?.now.clone();
     let size = before.used();
     let file = format!("its largest file (`{}`, {size} bytes in use)", path.display());
-    let (after, told) = match corruption {
+    let (after, description) = match corruption {
         Corruption::BitFlip => {
             if size < FLIP_MIN {
                 return Ok(None);
@@ -450,24 +454,24 @@ fn corrupt(image: &mut Image, corruption: Corruption, seed: u64) -> Result<Optio
         ino,
         before,
         after,
-        told,
+        description,
     }))
 }
 
-/// Reconstructs the error that [`try_out`] printed in a sandboxed process.
-pub(crate) fn lack(complaint: &str) -> DiskError {
+/// Reconstructs the error that [`probe_fuse`] printed in a sandboxed process.
+pub(crate) fn parse_error(message: &str) -> DiskError {
     if !Path::new(DEVICE).exists() {
         return DiskError::Missing;
     }
-    let told = complaint.strip_prefix("FUSE file systems cannot be mounted: ");
-    DiskError::Unusable(told.unwrap_or(complaint).to_owned())
+    let reason = message.strip_prefix("FUSE file systems cannot be mounted: ");
+    DiskError::Unusable(reason.unwrap_or(message).to_owned())
 }
 
 /// Checks that FUSE can be used here, by mounting and unmounting a file system without a server.
 ///
 /// # Errors
 /// If FUSE is missing, or the mount fails.
-pub(crate) fn try_out() -> Result<(), DiskError> {
+pub(crate) fn probe_fuse() -> Result<(), DiskError> {
     let unusable = |step: &str| {
         let step = step.to_owned();
         move |errno: Errno| DiskError::Unusable(format!("{step}: {}", errno.desc()))

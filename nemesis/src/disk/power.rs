@@ -31,7 +31,7 @@ pub enum Model {
 
 /// What a power failure discarded, not counting the probes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Lost {
+pub struct Discarded {
     /// Unsynced bytes that were discarded.
     pub bytes: u64,
     /// Metadata changes that were rolled back. The strict model counts directory entries only.
@@ -59,7 +59,7 @@ impl Image {
         let inode = self.get_mut(ino)?;
         let needed = match call {
             SyncCall::Fsync => {
-                inode.about_durable = inode.about;
+                inode.durable_attributes = inode.attributes;
                 inode.last_change
             }
             SyncCall::Fdatasync => inode.last_allocation,
@@ -69,7 +69,7 @@ impl Image {
             file.synced = Some(time);
             file.sync(last) || needed > committed
         } else {
-            self.sync_folders(vec![ino])?;
+            self.sync_directories(vec![ino])?;
             true
         };
         self.syncs += u64::from(!is_probe);
@@ -113,21 +113,21 @@ impl Image {
     fn checkpoint_through(&mut self, last: Sequence) -> Result<(), Errno> {
         self.commit_through(last);
         self.journal.deleted_bytes = 0;
-        let mut folders = Vec::new();
+        let mut directories = Vec::new();
         for (ino, inode) in &mut self.inodes {
-            inode.about_durable = inode.about;
-            folders.extend(inode.is_folder().then_some(*ino));
+            inode.durable_attributes = inode.attributes;
+            directories.extend(inode.is_directory().then_some(*ino));
         }
-        self.sync_folders(folders)
+        self.sync_directories(directories)
     }
 
     /// Makes the entries of these directories durable, and those of all directories tied to them.
-    fn sync_folders(&mut self, mut folders: Vec<Ino>) -> Result<(), Errno> {
+    fn sync_directories(&mut self, mut directories: Vec<Ino>) -> Result<(), Errno> {
         let mut synced = BTreeSet::new();
-        while let Some(ino) = folders.pop() {
+        while let Some(ino) = directories.pop() {
             // Syncing a directory frees the inodes that were no longer linked in it.
             if synced.insert(ino) && self.inodes.contains_key(&ino) {
-                folders.extend(std::mem::take(&mut self.folder_mut(ino)?.tied));
+                directories.extend(std::mem::take(&mut self.directory_mut(ino)?.tied));
                 self.sync_names(ino)?;
             }
         }
@@ -135,12 +135,12 @@ impl Image {
     }
 
     fn sync_names(&mut self, ino: Ino) -> Result<(), Errno> {
-        let folder = self.folder_mut(ino)?;
-        if folder.now == folder.durable {
+        let directory = self.directory_mut(ino)?;
+        if directory.now == directory.durable {
             return Ok(());
         }
-        let now: Vec<Ino> = folder.now.values().copied().collect();
-        let before = std::mem::replace(&mut folder.durable, folder.now.clone());
+        let now: Vec<Ino> = directory.now.values().copied().collect();
+        let before = std::mem::replace(&mut directory.durable, directory.now.clone());
         for ino in now {
             self.get_mut(ino)?.links_durable += 1;
         }
@@ -159,7 +159,7 @@ impl Image {
         model: Model,
         tail: Tail,
         rng: &mut ChaCha8Rng,
-    ) -> Result<Lost, Errno> {
+    ) -> Result<Discarded, Errno> {
         self.epoch += 1;
         let lost = match model {
             Model::Journaled => self.recover_journaled(tail, rng),
@@ -169,14 +169,14 @@ impl Image {
             .inodes
             .iter()
             .filter_map(|(ino, inode)| match &inode.body {
-                Body::Folder(folder) => Some(folder.now.values().map(|child| (*child, *ino))),
+                Body::Directory(directory) => Some(directory.now.values().map(|child| (*child, *ino))),
                 _ => None,
             })
             .flatten()
             .collect();
         for (child, parent) in parents {
-            if let Ok(folder) = self.folder_mut(child) {
-                folder.parent = parent;
+            if let Ok(directory) = self.directory_mut(child) {
+                directory.parent = parent;
             }
         }
         self.used = self.inodes.values().map(Inode::room).sum();
@@ -188,7 +188,7 @@ impl Image {
         Ok(lost)
     }
 
-    fn recover_journaled(&mut self, tail: Tail, rng: &mut ChaCha8Rng) -> Lost {
+    fn recover_journaled(&mut self, tail: Tail, rng: &mut ChaCha8Rng) -> Discarded {
         let of_node = self.inodes.iter().filter(|(_, inode)| !inode.is_probe);
         let files = of_node.filter_map(|(ino, _)| self.file(*ino).ok());
         let unsynced: usize = files.map(File::unsynced_bytes).sum();
@@ -204,7 +204,7 @@ impl Image {
                 kept += if inode.is_probe { 0 } else { file.survived };
             }
         }
-        Lost {
+        Discarded {
             bytes: (unsynced - kept) as u64,
             metadata,
             kept: kept as u64,
@@ -212,22 +212,22 @@ impl Image {
         }
     }
 
-    fn recover_strict(&mut self, tail: Tail, rng: &mut ChaCha8Rng) -> Lost {
-        let mut lost = Lost::default();
+    fn recover_strict(&mut self, tail: Tail, rng: &mut ChaCha8Rng) -> Discarded {
+        let mut lost = Discarded::default();
         for inode in self.inodes.values_mut() {
             inode.links = inode.links_durable;
             match &mut inode.body {
-                Body::File(file) if inode.is_probe => file.lose_bytes(tail, rng, &mut Lost::default()),
+                Body::File(file) if inode.is_probe => file.lose_bytes(tail, rng, &mut Discarded::default()),
                 Body::File(file) => file.lose_bytes(tail, rng, &mut lost),
-                Body::Folder(folder) => {
-                    lost.metadata += changed_names(&folder.now, &folder.durable);
-                    folder.now.clone_from(&folder.durable);
-                    folder.tied.clear();
+                Body::Directory(directory) => {
+                    lost.metadata += changed_names(&directory.now, &directory.durable);
+                    directory.now.clone_from(&directory.durable);
+                    directory.tied.clear();
                 }
                 // These cannot be synced: their attributes are as durable as their names.
                 Body::Link(_) | Body::Socket | Body::Pipe => continue,
             }
-            inode.about = inode.about_durable;
+            inode.attributes = inode.durable_attributes;
         }
         lost
     }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use super::inode::SECTOR;
-use super::{Disk, apart};
+use super::{Disk, in_private_fd_table};
 
 /// The part of the probe file that is synced.
 const SYNCED: &[u8] = b"this was synced";
@@ -15,7 +15,7 @@ const UNSYNCED: &[u8] = &[b'u'; 64 * SECTOR];
 
 /// A file of which a part is synced and a part is not.
 #[derive(Debug)]
-pub struct Planted {
+pub struct ProbeFile {
     path: PathBuf,
 }
 
@@ -24,16 +24,16 @@ impl Disk {
     ///
     /// # Errors
     /// If the file cannot be written, for example because of another disk fault.
-    pub fn plant(&self) -> io::Result<Planted> {
+    pub fn write_probe_file(&self) -> io::Result<ProbeFile> {
         let path = self.root.join("planted");
-        apart(|| {
+        in_private_fd_table(|| {
             let mut file = File::create(&path)?;
             file.write_all(SYNCED)?;
             file.sync_all()?;
             File::open(&self.root)?.sync_all()?;
             file.write_all(UNSYNCED)
         })?;
-        Ok(Planted { path })
+        Ok(ProbeFile { path })
     }
 
     /// Writes a small file and syncs it. Returns how long the sync took.
@@ -41,7 +41,7 @@ impl Disk {
     /// # Errors
     /// If the disk rejects a request.
     pub fn sync_once(&self) -> io::Result<Duration> {
-        apart(|| {
+        in_private_fd_table(|| {
             let mut file = OpenOptions::new()
                 .create(true)
                 .append(true)
@@ -54,13 +54,13 @@ impl Disk {
     }
 }
 
-impl Planted {
+impl ProbeFile {
     /// Whether the file proves a power failure, with a description: the synced part is intact, and the unsynced part is not.
     ///
     /// # Errors
     /// If the file cannot be read.
-    pub fn look(&self) -> io::Result<(bool, String)> {
-        let found = apart(|| fs::read(&self.path))?;
+    pub fn check(&self) -> io::Result<(bool, String)> {
+        let found = in_private_fd_table(|| fs::read(&self.path))?;
         let kept = found.starts_with(SYNCED);
         let rest = found.iter().skip(SYNCED.len());
         let rest = rest.filter(|byte| **byte == UNSYNCED[0]).count();

@@ -50,11 +50,11 @@ pub(super) struct State {
 
 /// The class of a request, which determines whether a fault rejects it.
 #[derive(Clone, Copy)]
-pub(super) enum Doing {
+pub(super) enum RequestClass {
     /// A request that needs more space.
-    Growing,
+    Allocating,
     /// Anything else that reaches the disk.
-    Using,
+    Other,
 }
 
 /// The attributes to set. `None` leaves one unchanged.
@@ -89,9 +89,10 @@ impl State {
     }
 
     /// Rejects a request if a fault applies to it.
-    pub(super) fn admit(&mut self, by: &Request, doing: Doing) -> Result<(), Errno> {
-        match (self.refusal, doing) {
-            (Some(refusal @ Refusal::Growth), Doing::Growing) | (Some(refusal @ Refusal::Everything), _) => {
+    pub(super) fn admit(&mut self, by: &Request, class: RequestClass) -> Result<(), Errno> {
+        match (self.refusal, class) {
+            (Some(refusal @ Refusal::Growth), RequestClass::Allocating)
+            | (Some(refusal @ Refusal::Everything), _) => {
                 self.refused += u64::from(!is_own(by));
                 Err(refusal.errno())
             }
@@ -121,7 +122,7 @@ impl State {
         size: u32,
     ) -> Result<Vec<u8>, Errno> {
         self.is_open(handle)?;
-        self.admit(by, Doing::Using)?;
+        self.admit(by, RequestClass::Other)?;
         self.image.read(ino, at, size as usize)
     }
 
@@ -135,13 +136,27 @@ impl State {
     ) -> Result<(), Errno> {
         self.is_open(handle)?;
         let grows = at.saturating_add(bytes.len() as u64) > self.image.get(ino)?.len();
-        self.admit(by, if grows { Doing::Growing } else { Doing::Using })?;
+        self.admit(
+            by,
+            if grows {
+                RequestClass::Allocating
+            } else {
+                RequestClass::Other
+            },
+        )?;
         self.image.write(ino, at, bytes)
     }
 
     fn resize(&mut self, by: &Request, ino: Ino, len: u64) -> Result<(), Errno> {
         let grows = len > self.image.get(ino)?.len();
-        self.admit(by, if grows { Doing::Growing } else { Doing::Using })?;
+        self.admit(
+            by,
+            if grows {
+                RequestClass::Allocating
+            } else {
+                RequestClass::Other
+            },
+        )?;
         self.image.resize(ino, len)
     }
 
@@ -161,8 +176,8 @@ impl State {
         self.is_open(handle)?;
         let (end, size) = (at.saturating_add(len), self.image.get(ino)?.len());
         match mode {
-            0 | KEEP_SIZE => self.admit(by, Doing::Growing)?,
-            HOLE | ZEROS | ZEROS_INSIDE => self.admit(by, Doing::Using)?,
+            0 | KEEP_SIZE => self.admit(by, RequestClass::Allocating)?,
+            HOLE | ZEROS | ZEROS_INSIDE => self.admit(by, RequestClass::Other)?,
             _ => return Err(Errno::EOPNOTSUPP),
         }
         if matches!(mode, HOLE | ZEROS | ZEROS_INSIDE) && at < size {
@@ -191,23 +206,23 @@ impl State {
         if let Some(size) = settings.size {
             self.resize(by, ino, size)?;
         }
-        self.admit(by, Doing::Using)?;
-        self.image.set(ino, |about| {
-            about.mode = settings.mode.map_or(about.mode, permissions);
-            about.owner.user = settings.user.unwrap_or(about.owner.user);
-            about.owner.group = settings.group.unwrap_or(about.owner.group);
-            about.accessed = settings.accessed.unwrap_or(about.accessed);
-            about.modified = settings.modified.unwrap_or(about.modified);
+        self.admit(by, RequestClass::Other)?;
+        self.image.set(ino, |attributes| {
+            attributes.mode = settings.mode.map_or(attributes.mode, permissions);
+            attributes.owner.user = settings.user.unwrap_or(attributes.owner.user);
+            attributes.owner.group = settings.group.unwrap_or(attributes.owner.group);
+            attributes.accessed = settings.accessed.unwrap_or(attributes.accessed);
+            attributes.modified = settings.modified.unwrap_or(attributes.modified);
         })
     }
 
     pub(super) fn open(&mut self, by: &Request, ino: Ino) -> Result<FileHandle, Errno> {
-        self.admit(by, Doing::Using)?;
+        self.admit(by, RequestClass::Other)?;
         self.image.opened(ino)?;
         Ok(FileHandle(self.image.epoch))
     }
 
-    pub(super) fn open_folder(&mut self, by: &Request, ino: Ino) -> Result<FileHandle, Errno> {
+    pub(super) fn open_directory(&mut self, by: &Request, ino: Ino) -> Result<FileHandle, Errno> {
         let FileHandle(epoch) = self.open(by, ino)?;
         self.readers += 1;
         Ok(FileHandle(epoch | self.readers << READER_BITS))
@@ -221,11 +236,11 @@ impl State {
         handle: FileHandle,
         at: u64,
     ) -> Result<impl Iterator<Item = (u64, &OsStr, Ino, &Body)>, Errno> {
-        self.admit(by, Doing::Using)?;
+        self.admit(by, RequestClass::Other)?;
         if at == 0 {
-            let folder = self.image.folder(ino)?;
-            let dots = [(".".into(), ino), ("..".into(), folder.parent.max(1))];
-            let names = folder.now.iter().map(|(name, ino)| (name.clone(), *ino));
+            let directory = self.image.directory(ino)?;
+            let dots = [(".".into(), ino), ("..".into(), directory.parent.max(1))];
+            let names = directory.now.iter().map(|(name, ino)| (name.clone(), *ino));
             self.listings
                 .insert(handle.0, dots.into_iter().chain(names).collect());
         }
@@ -237,7 +252,7 @@ impl State {
         }))
     }
 
-    pub(super) fn close_folder(&mut self, ino: Ino, handle: FileHandle) {
+    pub(super) fn close_directory(&mut self, ino: Ino, handle: FileHandle) {
         self.listings.remove(&handle.0);
         self.image.released(ino);
     }
@@ -250,7 +265,7 @@ impl State {
         mode: u32,
     ) -> Result<Ino, Errno> {
         // A directory entry also needs space.
-        self.admit(by, Doing::Growing)?;
+        self.admit(by, RequestClass::Allocating)?;
         let owner = Owner {
             user: by.uid(),
             group: by.gid(),
@@ -266,7 +281,7 @@ impl State {
         ino: Ino,
         (parent, name): (Ino, &OsStr),
     ) -> Result<Ino, Errno> {
-        self.admit(by, Doing::Growing)?;
+        self.admit(by, RequestClass::Allocating)?;
         self.image.link(ino, parent, name)?;
         self.image.looked_up(ino);
         Ok(ino)

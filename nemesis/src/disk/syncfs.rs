@@ -13,7 +13,7 @@ use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::image::ROOT;
-use super::{DATA, Disk, apart};
+use super::{DATA, Disk, in_private_fd_table};
 
 /// The `AUDIT_ARCH_*` value of this architecture. System call numbers mean something else on any other.
 const ARCH: Option<u32> = if cfg!(target_arch = "x86_64") {
@@ -65,7 +65,7 @@ impl Disk {
             let data = image.find(ROOT, DATA.as_ref());
             data.map(|data| image.open_files_below(data)).unwrap_or_default()
         };
-        apart(|| {
+        in_private_fd_table(|| {
             // Closing a file has that effect. A file that was renamed meanwhile is missed.
             for path in open_files {
                 drop(File::open(self.data().join(path)));
@@ -79,7 +79,7 @@ impl Disk {
         self.write_back()?;
         let last = self.state().image.journal.last;
         // This waits for a slow or stalled disk, and fails on a failing one.
-        let synced = apart(|| File::open(&self.root)?.sync_all());
+        let synced = in_private_fd_table(|| File::open(&self.root)?.sync_all());
         let mut state = self.state();
         // The disk takes this request for one of the harness.
         if synced.is_err() && state.refusal.is_some() {

@@ -27,7 +27,7 @@ fn image() -> Image {
     Image::new(1_000_000)
 }
 
-fn lose(image: &mut Image, tail: Tail, seed: u64) -> Lost {
+fn lose(image: &mut Image, tail: Tail, seed: u64) -> Discarded {
     image
         .lose_power(Model::Strict, tail, &mut rng::from_seed(seed))
         .unwrap()
@@ -43,8 +43,8 @@ fn file(image: &mut Image, parent: Ino, name: &str) -> Ino {
     make(image, parent, name, Body::File(File::default()))
 }
 
-fn folder(image: &mut Image, parent: Ino, name: &str) -> Ino {
-    make(image, parent, name, Body::Folder(Folder::default()))
+fn make_directory(image: &mut Image, parent: Ino, name: &str) -> Ino {
+    make(image, parent, name, Body::Directory(Directory::default()))
 }
 
 fn content(image: &Image, name: &str) -> Option<Vec<u8>> {
@@ -53,7 +53,7 @@ fn content(image: &Image, name: &str) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn content_is_durable_once_synced_and_a_name_once_its_folder_is() {
+fn content_is_durable_after_a_file_sync_and_a_name_after_a_directory_sync() {
     let mut disk = image();
     let named = file(&mut disk, ROOT, "named");
     disk.write(named, 0, b"never synced").unwrap();
@@ -68,17 +68,17 @@ fn content_is_durable_once_synced_and_a_name_once_its_folder_is() {
 }
 
 #[test]
-fn what_has_settled_is_all_durable() {
+fn everything_is_durable_after_writeback() {
     let mut disk = image();
     let written = file(&mut disk, ROOT, "written");
     disk.write(written, 0, b"never synced").unwrap();
     disk.settle().unwrap();
-    assert_eq!(lose(&mut disk, Tail::Lost, 1), Lost::default());
+    assert_eq!(lose(&mut disk, Tail::Lost, 1), Discarded::default());
     assert_eq!(content(&disk, "written").unwrap(), b"never synced");
 }
 
 #[test]
-fn a_rename_is_undone_unless_its_folder_was_synced_and_never_leaves_a_mixture() {
+fn a_rename_is_rolled_back_atomically_unless_its_directory_was_synced() {
     let mut disk = image();
     for name in ["old", "new"] {
         let ino = file(&mut disk, ROOT, name);
@@ -100,25 +100,28 @@ fn a_rename_is_undone_unless_its_folder_was_synced_and_never_leaves_a_mixture() 
 }
 
 #[test]
-fn a_rename_between_folders_is_durable_in_both_or_in_neither() {
+fn a_rename_between_directories_is_durable_in_both_or_in_neither() {
     for synced in [0, 1] {
         let mut disk = image();
-        let folders = ["a", "b"].map(|name| folder(&mut disk, ROOT, name));
-        let ino = file(&mut disk, folders[0], "x");
+        let directories = ["a", "b"].map(|name| make_directory(&mut disk, ROOT, name));
+        let ino = file(&mut disk, directories[0], "x");
         disk.sync(ino).unwrap();
-        disk.sync(folders[0]).unwrap();
+        disk.sync(directories[0]).unwrap();
         disk.sync(ROOT).unwrap();
-        let (from, to) = ((folders[0], OsStr::new("x")), (folders[1], OsStr::new("y")));
+        let (from, to) = (
+            (directories[0], OsStr::new("x")),
+            (directories[1], OsStr::new("y")),
+        );
         disk.rename(from, to, true).unwrap();
-        disk.sync(folders[synced]).unwrap();
+        disk.sync(directories[synced]).unwrap();
         lose(&mut disk, Tail::Lost, 1);
-        assert!(disk.find(folders[0], OsStr::new("x")).is_err());
-        assert_eq!(disk.find(folders[1], OsStr::new("y")), Ok(ino));
+        assert!(disk.find(directories[0], OsStr::new("x")).is_err());
+        assert_eq!(disk.find(directories[1], OsStr::new("y")), Ok(ino));
     }
 }
 
 #[test]
-fn a_removed_file_comes_back_unless_its_folder_was_synced() {
+fn a_removed_file_is_restored_unless_its_directory_was_synced() {
     let mut disk = image();
     let ino = file(&mut disk, ROOT, "x");
     disk.write(ino, 0, b"here").unwrap();
@@ -136,11 +139,11 @@ fn a_removed_file_comes_back_unless_its_folder_was_synced() {
 }
 
 #[test]
-fn what_was_in_a_removed_folder_takes_no_room() {
+fn the_files_of_a_removed_directory_use_no_space() {
     for is_synced in [true, false] {
         let mut disk = image();
-        let above = folder(&mut disk, ROOT, "above");
-        let below = folder(&mut disk, above, "below");
+        let above = make_directory(&mut disk, ROOT, "above");
+        let below = make_directory(&mut disk, above, "below");
         let ino = file(&mut disk, below, "x");
         disk.write(ino, 0, b"here").unwrap();
         disk.sync(ino).unwrap();
@@ -161,7 +164,7 @@ fn what_was_in_a_removed_folder_takes_no_room() {
 }
 
 #[test]
-fn each_name_of_a_file_is_durable_by_itself() {
+fn hard_links_become_durable_independently() {
     let mut disk = image();
     let ino = file(&mut disk, ROOT, "first");
     disk.write(ino, 0, b"here").unwrap();
@@ -186,7 +189,7 @@ fn each_name_of_a_file_is_durable_by_itself() {
 }
 
 #[test]
-fn links_sockets_and_pipes_are_lost_without_their_names_and_whole_with_them() {
+fn links_sockets_and_pipes_survive_exactly_if_their_names_are_durable() {
     let mut disk = image();
     let bodies = || [Body::Link("somewhere/else".into()), Body::Socket, Body::Pipe];
     let names = ["link", "socket", "pipe"];
@@ -194,12 +197,12 @@ fn links_sockets_and_pipes_are_lost_without_their_names_and_whole_with_them() {
         make(&mut disk, ROOT, name, body);
     }
     assert_eq!(lose(&mut disk, Tail::Torn, 1).metadata, 3);
-    assert!(disk.folder(ROOT).unwrap().now.is_empty());
+    assert!(disk.directory(ROOT).unwrap().now.is_empty());
     for (name, body) in names.into_iter().zip(bodies()) {
         make(&mut disk, ROOT, name, body);
     }
     disk.sync(ROOT).unwrap();
-    assert_eq!(lose(&mut disk, Tail::Torn, 1), Lost::default());
+    assert_eq!(lose(&mut disk, Tail::Torn, 1), Discarded::default());
     let link = disk.find(ROOT, OsStr::new("link")).unwrap();
     let body = &disk.get(link).unwrap().body;
     assert!(
@@ -216,9 +219,9 @@ fn attributes_are_durable_by_fsync_and_not_by_fdatasync() {
     disk.time = time(1);
     let ino = file(&mut disk, ROOT, "x");
     disk.sync(ROOT).unwrap();
-    let about = |disk: &Image| {
-        let about = disk.get(ino).unwrap().about;
-        (about.mode, about.modified)
+    let attributes = |disk: &Image| {
+        let attributes = disk.get(ino).unwrap().attributes;
+        (attributes.mode, attributes.modified)
     };
     for (sync, expected) in [
         (Image::sync_data as fn(&mut Image, Ino) -> _, (0o644, time(1))),
@@ -227,18 +230,18 @@ fn attributes_are_durable_by_fsync_and_not_by_fdatasync() {
         disk.time = time(2);
         disk.write(ino, 0, b"x").unwrap();
         disk.time = time(3);
-        disk.set(ino, |about| about.mode = 0o600).unwrap();
-        assert_eq!(about(&disk), (0o600, time(2)));
-        assert_eq!(disk.get(ino).unwrap().about.changed, time(3));
+        disk.set(ino, |attributes| attributes.mode = 0o600).unwrap();
+        assert_eq!(attributes(&disk), (0o600, time(2)));
+        assert_eq!(disk.get(ino).unwrap().attributes.changed, time(3));
         sync(&mut disk, ino).unwrap();
         lose(&mut disk, Tail::Lost, 1);
-        assert_eq!(about(&disk), expected);
+        assert_eq!(attributes(&disk), expected);
         assert_eq!(content(&disk, "x").unwrap(), b"x");
     }
 }
 
 #[test]
-fn a_disk_that_is_full_takes_no_more_and_stays_whole() {
+fn a_full_disk_rejects_growth_and_stays_consistent() {
     let mut disk = Image::new(10);
     let ino = file(&mut disk, ROOT, "x");
     assert_eq!(disk.write(ino, 0, b"0123456789"), Ok(()));
@@ -252,7 +255,7 @@ fn a_disk_that_is_full_takes_no_more_and_stays_whole() {
 }
 
 #[test]
-fn a_tear_always_loses_something_and_sometimes_keeps_something() {
+fn a_torn_write_always_loses_data_and_sometimes_keeps_a_part() {
     let (mut kept, mut garbled) = (0, 0);
     for seed in 0..100 {
         let mut disk = image();
@@ -266,9 +269,9 @@ fn a_tear_always_loses_something_and_sometimes_keeps_something() {
         assert!(lost.bytes > 0 && lost.bytes + lost.kept == 11);
         let found = content(&disk, "x").unwrap();
         assert_eq!(found.len() as u64, 6 + lost.kept);
-        let sound = found.len() - lost.garbled as usize;
-        assert_eq!(found[..sound], b"syncedfirstsecond"[..sound]);
-        assert!(sound >= 6, "what was synced is never touched");
+        let intact = found.len() - lost.garbled as usize;
+        assert_eq!(found[..intact], b"syncedfirstsecond"[..intact]);
+        assert!(intact >= 6, "what was synced is never touched");
         assert_eq!(found == b"syncedfirstsecond"[..found.len()], lost.garbled == 0);
         kept += u64::from(lost.kept > 0);
         garbled += lost.garbled;
@@ -277,27 +280,31 @@ fn a_tear_always_loses_something_and_sometimes_keeps_something() {
 }
 
 #[test]
-fn corruption_is_undone_unless_the_file_was_changed() {
+fn corruption_is_reverted_unless_the_file_was_changed() {
     let disk = Disk {
         state: Arc::new(Mutex::new(State::new(image()))),
         root: PathBuf::from("/"),
         model: Model::Strict,
     };
-    let data = folder(&mut disk.state().image, ROOT, DATA);
+    let data = make_directory(&mut disk.state().image, ROOT, DATA);
     assert!(disk.corrupt(Corruption::Truncation, 1).unwrap().is_none());
     let ino = file(&mut disk.state().image, data, "log");
-    let whole = vec![7; 2 * FLIP_MIN];
-    disk.state().image.write(ino, 0, &whole).unwrap();
+    let original = vec![7; 2 * FLIP_MIN];
+    disk.state().image.write(ino, 0, &original).unwrap();
     for corruption in [Corruption::BitFlip, Corruption::Truncation] {
         let now = || disk.state().image.file(ino).unwrap().now.read(0, usize::MAX);
         let corrupted = disk.corrupt(corruption, 3).unwrap().unwrap();
-        let flipped: u32 = now().iter().zip(&whole).map(|(a, b)| (a ^ b).count_ones()).sum();
+        let flipped: u32 = now()
+            .iter()
+            .zip(&original)
+            .map(|(a, b)| (a ^ b).count_ones())
+            .sum();
         match corruption {
-            Corruption::BitFlip => assert_eq!((now().len(), flipped), (whole.len(), 1)),
+            Corruption::BitFlip => assert_eq!((now().len(), flipped), (original.len(), 1)),
             Corruption::Truncation => assert!(now().is_empty()),
         }
         assert!(disk.restore(&corrupted));
-        assert_eq!(now(), whole);
+        assert_eq!(now(), original);
     }
     let corrupted = disk.corrupt(Corruption::BitFlip, 3).unwrap().unwrap();
     disk.state().image.write(ino, 0, b"changed").unwrap();
@@ -314,7 +321,7 @@ enum Step {
     Rename(usize, usize),
     Link(usize, usize),
     Sync(usize),
-    SyncFolder,
+    SyncDirectory,
     LosePower,
 }
 
@@ -329,7 +336,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
             (which.clone(), which.clone()).prop_map(|(from, to)| Step::Rename(from, to)),
             (which.clone(), which.clone()).prop_map(|(from, to)| Step::Link(from, to)),
             which.prop_map(Step::Sync),
-            Just(Step::SyncFolder),
+            Just(Step::SyncDirectory),
             Just(Step::LosePower),
         ],
         0..60,
@@ -345,7 +352,7 @@ struct Naive {
 
 proptest! {
     #[test]
-    fn the_image_agrees_with_two_whole_copies(steps in steps()) {
+    fn the_image_agrees_with_a_naive_model(steps in steps()) {
         let mut disk = image();
         let mut naive = Naive::default();
         let name = |file: usize| OsString::from(file.to_string());
@@ -354,9 +361,9 @@ proptest! {
             match step {
                 Step::Make(file) => {
                     let body = Body::File(File::default());
-                    let made = disk.make(ROOT, &name(file), body, 0o644, Owner::default());
-                    prop_assert_eq!(made.is_ok(), at(&naive, file).is_none());
-                    if made.is_ok() {
+                    let created = disk.make(ROOT, &name(file), body, 0o644, Owner::default());
+                    prop_assert_eq!(created.is_ok(), at(&naive, file).is_none());
+                    if created.is_ok() {
                         naive.names[0].insert(name(file), naive.contents[0].len());
                         naive.contents.iter_mut().for_each(|contents| contents.push(Vec::new()));
                     }
@@ -399,7 +406,7 @@ proptest! {
                     disk.sync(disk.find(ROOT, &name(file)).unwrap()).unwrap();
                     naive.contents[1][at] = naive.contents[0][at].clone();
                 },
-                Step::SyncFolder => {
+                Step::SyncDirectory => {
                     disk.sync(ROOT).unwrap();
                     naive.names[1] = naive.names[0].clone();
                 }
@@ -410,7 +417,7 @@ proptest! {
                 }
             }
             let seen: BTreeMap<OsString, Vec<u8>> = disk
-                .folder(ROOT)
+                .directory(ROOT)
                 .unwrap()
                 .now
                 .iter()
@@ -430,16 +437,16 @@ proptest! {
         steps in prop::collection::vec((0..4_u8, 0..3_usize, 0..3_usize, 0..3_usize, 0..3_usize), 0..40),
     ) {
         let mut disk = image();
-        let folders = ["a", "b", "c"].map(|name| folder(&mut disk, ROOT, name));
-        let files = ["0", "1"].map(|name| file(&mut disk, folders[0], name));
+        let directories = ["a", "b", "c"].map(|name| make_directory(&mut disk, ROOT, name));
+        let files = ["0", "1"].map(|name| file(&mut disk, directories[0], name));
         disk.settle().unwrap();
         let names = ["0", "1", "2"].map(OsStr::new);
         let named = |disk: &Image| {
-            let names = folders.iter().flat_map(|folder| disk.folder(*folder).unwrap().now.values());
+            let names = directories.iter().flat_map(|directory| disk.directory(*directory).unwrap().now.values());
             names.copied().collect::<BTreeSet<Ino>>()
         };
-        for (what, folder, name, to, new_name) in steps {
-            let (from, to) = ((folders[folder], names[name]), (folders[to], names[new_name]));
+        for (what, directory, name, to, new_name) in steps {
+            let (from, to) = ((directories[directory], names[name]), (directories[to], names[new_name]));
             let found = disk.find(from.0, from.1);
             match (what, found) {
                 (0, Ok(ino)) => drop(disk.link(ino, to.0, to.1)),

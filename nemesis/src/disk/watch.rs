@@ -99,10 +99,10 @@ impl State {
             .get(&ino)
             .is_some_and(|(parent, name)| self.image.find(*parent, name) == Ok(ino))
         {
-            let entry = inode.folders.iter().find_map(|parent| {
+            let entry = inode.directories.iter().find_map(|parent| {
                 let (name, _) = self
                     .image
-                    .folder(*parent)
+                    .directory(*parent)
                     .ok()?
                     .now
                     .iter()

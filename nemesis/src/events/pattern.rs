@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_matches_in_any_directory_and_a_path_only_whole() {
+    fn a_name_matches_in_any_directory_and_a_path_only_in_full() {
         assert!(matches_path("*.wal", "member/wal/0-1.wal"));
         assert!(matches_path("member/*/db", "member/snap/db"));
         assert!(!matches_path("snap/db", "member/snap/db"));

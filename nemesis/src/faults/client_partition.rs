@@ -9,7 +9,7 @@ use super::aim::{Aim, leave_alone};
 use super::partition::{evidence_of_healing, object_to_losses, probe};
 use super::treated::Treated;
 use super::{Arena, Evidence, Fault, FaultError};
-use crate::firewall::{Firewall, Treatment};
+use crate::firewall::{Firewall, FirewallAction};
 use crate::grudge::PartitionShape;
 use crate::network::{Channel, Endpoint, HARNESS_ADDRESS, address};
 use crate::node::{Node, NodeSet};
@@ -54,7 +54,7 @@ impl ClientPartition {
 
     /// Each blocked direction, as sender and receiver, with the number of packets that the receiver has dropped.
     fn count_drops(&self, arena: Arena<'_>) -> Result<Vec<(Endpoint, Endpoint, u64)>, FaultError> {
-        let responses = Firewall::find()?.counts(None, Treatment::Drop)?;
+        let responses = Firewall::find()?.counts(None, FirewallAction::Drop)?;
         let requests = self.drops.as_ref().map(|it| it.counts(arena.network));
         let (requests, mut drops) = (requests.transpose()?.unwrap_or_default(), Vec::new());
         for node in &self.nodes {
@@ -82,12 +82,12 @@ impl Fault for ClientPartition {
         }
         self.nodes = self.aim.choose(arena, |node, _| used.contains(&node))?;
         let servers: Vec<Ipv4Addr> = self.nodes.iter().map(|node| address(*node)).collect();
-        firewall.add(None, Treatment::Drop, &servers)?;
+        firewall.add(None, FirewallAction::Drop, &servers)?;
         self.is_active = true;
         let responses = network.workloads().iter().map(|node| (*node, servers.clone()));
         let receivers = self.nodes.iter().filter(|_| self.blocks_requests);
         let plan = responses.chain(receivers.map(|node| (*node, network.client_addresses())));
-        let drops = Treated::new(firewall, Treatment::Drop, plan.collect());
+        let drops = Treated::new(firewall, FirewallAction::Drop, plan.collect());
         self.drops.insert(drops).apply(network)?;
         Ok(self.nodes.clone())
     }
@@ -95,7 +95,9 @@ impl Fault for ClientPartition {
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let (mut rounds, mut missing, mut drops) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
-            let (probed, lost) = probe(arena.network, Channel::Ways, |from, to| !self.blocks(from, to))?;
+            let (probed, lost) = probe(arena.network, Channel::Partitions, |from, to| {
+                !self.blocks(from, to)
+            })?;
             rounds.extend(probed);
             (missing, drops) = (lost, self.count_drops(arena)?);
             if drops.iter().all(|(.., count)| *count > 0) {
@@ -130,13 +132,13 @@ impl Fault for ClientPartition {
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         let lifted = self.drops.as_mut().map_or(Ok(()), |it| it.lift(arena.network));
         if self.is_active {
-            Firewall::find()?.remove(None, Treatment::Drop)?;
+            Firewall::find()?.remove(None, FirewallAction::Drop)?;
             self.is_active = false;
         }
         lifted
     }
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
-        evidence_of_healing(arena, Channel::Ways, "all nodes and the clients")
+        evidence_of_healing(arena, Channel::Partitions, "all nodes and the clients")
     }
 }

@@ -13,7 +13,7 @@ use super::aim::leave_alone;
 use super::partition::{evidence_of_healing, object_to_losses, probe};
 use super::treated::Treated;
 use super::{Arena, Evidence, Fault, FaultError};
-use crate::firewall::{Count, Firewall, Treatment};
+use crate::firewall::{Count, Firewall, FirewallAction};
 use crate::grudge::without_clients;
 use crate::network::{Channel, Endpoint, HARNESS_ADDRESS};
 use crate::node::Node;
@@ -67,7 +67,11 @@ impl Fault for Clients {
             .nodes
             .iter()
             .map(|node| (*node, arena.network.client_addresses()));
-        let drops = Treated::new(Firewall::find()?, Treatment::SeverBothWays, plan.collect());
+        let drops = Treated::new(
+            Firewall::find()?,
+            FirewallAction::SeverBidirectional,
+            plan.collect(),
+        );
         self.drops.insert(drops).apply(arena.network)?;
         Ok(self.nodes.clone())
     }

@@ -444,9 +444,9 @@ impl Struck {
     /// as intervals.
     fn expected(&self, bend: Bend, reading: &ClockReading) -> Bounds {
         let micros = |span: Duration| span.as_secs_f64() * 1e6;
-        let soonest = micros(reading.asked.saturating_duration_since(self.bent.answered));
-        let latest = micros(reading.answered.saturating_duration_since(self.bent.asked));
-        let gain_us = |after_us| bend.gain_us(after_us, self.control.goes_back());
+        let soonest = micros(reading.sent.saturating_duration_since(self.bent.received));
+        let latest = micros(reading.received.saturating_duration_since(self.bent.sent));
+        let gain_us = |after_us| bend.gain_us(after_us, self.control.can_go_backward());
         let (a, b) = (gain_us(soonest), gain_us(latest));
         Bounds {
             least_us: a.min(b),
@@ -484,7 +484,7 @@ fn first_reading(control: &ClockControl) -> io::Result<ClockReading> {
 fn reading_of_running(control: &ClockControl) -> io::Result<ClockReading> {
     let deadline = Instant::now() + Duration::from_micros(JUMP_US.unsigned_abs()) + PATIENCE;
     let mut before = first_reading(control)?;
-    while !control.goes_back() && Instant::now() < deadline {
+    while !control.can_go_backward() && Instant::now() < deadline {
         thread::sleep(LISTEN_POLL);
         let reading = control.order(ClockOrder::Show, PATIENCE)?;
         if reading.gained_since(&before).most_us > -SLACK_US {
@@ -526,21 +526,21 @@ mod tests {
     fn proven(bend: Bend, gains: &[(u64, i64)]) -> bool {
         let origin = Instant::now();
         let reading = |after_ms: u64, gained_us: i64| {
-            let asked = origin + Duration::from_millis(10 + after_ms);
+            let sent = origin + Duration::from_millis(10 + after_ms);
             let passed_us = 10_000 + 1_000 * after_ms.cast_signed();
             ClockReading {
                 pid: 1,
-                asked,
-                answered: asked + Duration::from_micros(50),
-                shown_us: (1_000_000 + passed_us + gained_us).unsigned_abs(),
+                sent,
+                received: sent + Duration::from_micros(50),
+                time_us: (1_000_000 + passed_us + gained_us).unsigned_abs(),
             }
         };
         let struck = Struck {
             node: Node(1),
             control: ClockControl::at("clock".into()),
             before: ClockReading {
-                shown_us: 1_000_000,
-                answered: origin + Duration::from_micros(50),
+                time_us: 1_000_000,
+                received: origin + Duration::from_micros(50),
                 ..reading(0, 0)
             },
             bent: reading(gains[0].0, gains[0].1),
@@ -553,7 +553,7 @@ mod tests {
         };
         let struck = Struck {
             before: ClockReading {
-                asked: origin,
+                sent: origin,
                 ..struck.before
             },
             ..struck

@@ -9,7 +9,7 @@ use super::aim::Aim;
 use super::partition::Partition;
 use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::commands::{FaultCommands, Target};
-use crate::firewall::Treatment;
+use crate::firewall::FirewallAction;
 use crate::node::{Node, names};
 use crate::schedule::{FaultVariant, ScheduledFault};
 
@@ -56,13 +56,13 @@ impl Commanded {
         };
         let nodes = match scheduled.variant {
             FaultVariant::Partition(_) => {
-                let mut partition = Partition::new(scheduled.clone(), Treatment::Drop);
+                let mut partition = Partition::new(scheduled.clone(), FirewallAction::Drop);
                 partition.choose(arena);
                 let drops = partition.grudge().by_node().filter(|(_, from)| !from.is_empty());
                 self.targets = drops
                     .map(|(by, from)| target(by, from.iter().copied().collect()))
                     .collect();
-                return Ok(partition.grudge().struck(arena.network.nodes()));
+                return Ok(partition.grudge().affected_nodes(arena.network.nodes()));
             }
             FaultVariant::Kill(set) | FaultVariant::Pause(set) => {
                 let mut aim = Aim::new(set, scheduled);

@@ -82,7 +82,10 @@ impl CorruptFile {
             );
             return Ok(());
         };
-        let sentence = format!("{node} (process {before}) was killed, and {}", corrupted.told);
+        let sentence = format!(
+            "{node} (process {before}) was killed, and {}",
+            corrupted.description
+        );
         self.seen.sentences.push(sentence);
         if let Some(last) = self.struck.last_mut() {
             last.corrupted = Some(corrupted);
@@ -97,7 +100,7 @@ impl CorruptFile {
         let deadline = Instant::now() + real(PATIENCE);
         while Instant::now() < deadline {
             if let NodeState::Died(death) = arena.nodes.state(node)? {
-                let noticed = arena.nodes.is_excused(&death);
+                let noticed = arena.nodes.is_exit_explained(&death);
                 self.seen
                     .add_death(arena, "started with the corrupted file", &death);
                 if let Some(last) = self.struck.last_mut() {

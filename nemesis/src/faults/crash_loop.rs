@@ -75,7 +75,7 @@ impl CrashLoop {
                         Ok(killed) => it.killed.push(killed.pid),
                         Err(ProcessError::Died(death)) => {
                             // A disk fault may restart it.
-                            it.held = arena.nodes.is_excused(&death);
+                            it.held = arena.nodes.is_exit_explained(&death);
                             if !it.held {
                                 self.died.push(*death);
                             }

@@ -17,7 +17,7 @@ use super::partition::{evidence_of_healing, probe};
 use super::treated::Treated;
 use super::{Arena, Effects, Evidence, Fault, FaultError, workloads};
 use crate::conductor::StopRequest;
-use crate::firewall::{Firewall, Treatment};
+use crate::firewall::{Firewall, FirewallAction};
 use crate::grudge::{Grudge, flapping_links};
 use crate::network::{Channel, Endpoint, Network, ProbeRound};
 use crate::node::Node;
@@ -101,7 +101,7 @@ impl Fault for Flapping {
         let mut rng = rng::from_seed(self.seed);
         self.grudge = flapping_links(&arena.links(), &mut rng);
         let (with_workloads, _) = workloads::place(&self.grudge, arena, self.seed);
-        let drops = Treated::by_grudge(Treatment::Sever, &with_workloads, arena.network)?;
+        let drops = Treated::by_grudge(FirewallAction::Sever, &with_workloads, arena.network)?;
         let seen = Seen {
             grudge: self.grudge.clone(),
             downs: 1,
@@ -115,7 +115,7 @@ impl Fault for Flapping {
         let moved = links.clone();
         let worker = worker.spawn(move || moved.flap(&network, rng, &requested));
         self.worker = Some((stop, worker.map_err(FaultError::Thread)?));
-        Ok(self.grudge.struck(arena.network.nodes()))
+        Ok(self.grudge.affected_nodes(arena.network.nodes()))
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {

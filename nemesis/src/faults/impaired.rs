@@ -14,7 +14,7 @@ use super::aim::{choose_links, instead_of_leader};
 use super::sightings::{Sightings, Way};
 use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::firewall::Firewall;
-use crate::impair::{Effect, Spread};
+use crate::impair::{DelayDistribution, Effect};
 use crate::network::{Endpoint, Namespace, Network};
 use crate::node::Node;
 use crate::rng;
@@ -131,7 +131,7 @@ impl Impaired {
 
     fn longest(&self) -> Duration {
         match self.effect {
-            Effect::Delay(spread) => spread.most(),
+            Effect::Delay(spread) => spread.max_delay(),
             Effect::Reorder(_, time) => time,
             Effect::Duplicate(_) | Effect::Corrupt(_) => Duration::ZERO,
         }
@@ -202,7 +202,7 @@ impl Fault for Impaired {
         let refused = refused(arena.network)?;
         for (from, to) in ways {
             let source = arena.network.address(from);
-            let tally = arena.network.impairer(to).tally(self.effect.channel(), source);
+            let tally = arena.network.impairer(to).counts(self.effect.channel(), source);
             let refused = refused[&to] - self.refused[&to];
             sightings.weigh((from, to), tally, refused, &mut evidence);
         }
@@ -257,9 +257,15 @@ impl Fault for Impaired {
 fn effect(variant: FaultVariant) -> Effect {
     let ms = Duration::from_millis;
     match variant {
-        FaultVariant::Delay(DelayVariant::AllLinks) => Effect::Delay(Spread::Uniform(ms(40), ms(60))),
-        FaultVariant::Delay(DelayVariant::LeaderLinks) => Effect::Delay(Spread::Uniform(ms(80), ms(120))),
-        FaultVariant::Delay(DelayVariant::HeavyTail) => Effect::Delay(Spread::Pareto(ms(5), ms(500))),
+        FaultVariant::Delay(DelayVariant::AllLinks) => {
+            Effect::Delay(DelayDistribution::Uniform(ms(40), ms(60)))
+        }
+        FaultVariant::Delay(DelayVariant::LeaderLinks) => {
+            Effect::Delay(DelayDistribution::Uniform(ms(80), ms(120)))
+        }
+        FaultVariant::Delay(DelayVariant::HeavyTail) => {
+            Effect::Delay(DelayDistribution::Pareto(ms(5), ms(500)))
+        }
         FaultVariant::Reorder(_) => Effect::Reorder(REORDER_PERCENT, HELD_BACK),
         FaultVariant::Duplicate(_) => Effect::Duplicate(DUPLICATE_PERCENT),
         FaultVariant::Corrupt(_) => Effect::Corrupt(CORRUPT_PERCENT),

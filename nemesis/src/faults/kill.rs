@@ -47,7 +47,8 @@ impl Fault for Kill {
             match result {
                 Ok(killed) => self.killed.push((*node, killed)),
                 // A disk fault will restart it.
-                Err(FaultError::Process(ProcessError::Died(death))) if arena.nodes.is_excused(&death) => {}
+                Err(FaultError::Process(ProcessError::Died(death)))
+                    if arena.nodes.is_exit_explained(&death) => {}
                 Err(FaultError::Process(ProcessError::Died(death))) => self.too_late.push(*death),
                 Err(error) => first_error = first_error.and(Err(error)),
             }

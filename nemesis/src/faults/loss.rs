@@ -18,7 +18,7 @@ use splitbrain_clock::real;
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::treated::Treated;
 use super::{Arena, Effects, Evidence, Fault, FaultError};
-use crate::firewall::{Count, Firewall, Treatment};
+use crate::firewall::{Count, Firewall, FirewallAction};
 use crate::network::{Channel, Endpoint, Network};
 use crate::node::Node;
 use crate::schedule::{LossVariant, ScheduledFault};
@@ -118,7 +118,7 @@ impl Fault for Loss {
             .collect();
         let with_sources = |by: Node| (by, arena.network.affected_peers(by, &struck));
         let plan = arena.network.hosts().into_iter().map(with_sources).collect();
-        let treatment = Treatment::DropShare(self.variant.percent());
+        let treatment = FirewallAction::DropFraction(self.variant.percent());
         let losses = Treated::new(Firewall::find()?, treatment, plan);
         self.losses.insert(losses).apply(arena.network)?;
         Ok(struck)

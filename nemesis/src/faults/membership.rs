@@ -210,7 +210,7 @@ impl Fault for Membership {
 fn with_obstacle(sentence: String, arena: Arena<'_>) -> String {
     let mut crashed = arena.nodes.nodes();
     crashed.retain(
-        |node| matches!(arena.nodes.state(*node), Ok(NodeState::Died(death)) if !arena.nodes.is_excused(&death)),
+        |node| matches!(arena.nodes.state(*node), Ok(NodeState::Died(death)) if !arena.nodes.is_exit_explained(&death)),
     );
     if !crashed.is_empty() {
         return format!("{sentence}: {} crashed", names(&crashed));

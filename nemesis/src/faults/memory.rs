@@ -168,7 +168,7 @@ impl Fault for NoMemory {
             match arena.nodes.deny_memory(node) {
                 Ok(pid) => self.struck.push((node, pid)),
                 // Another fault will restart it.
-                Err(ProcessError::Died(death)) if arena.nodes.is_excused(&death) => {}
+                Err(ProcessError::Died(death)) if arena.nodes.is_exit_explained(&death) => {}
                 Err(ProcessError::Died(death)) => self.too_late.push(*death),
                 Err(error) => return Err(error.into()),
             }
@@ -205,7 +205,7 @@ impl Fault for NoMemory {
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         let mut first_error = Ok(());
         for (node, pid) in std::mem::take(&mut self.struck) {
-            match arena.nodes.give_back_memory(node) {
+            match arena.nodes.restore_memory(node) {
                 // The process has exited. A restarted one has no limit.
                 Ok(()) | Err(ProcessError::NotRunning(_) | ProcessError::Died(_)) => {
                     self.healed.push((node, pid));
@@ -236,7 +236,7 @@ impl Fault for NoMemory {
                 {
                     self.exiting.push((node, pid, deadline));
                 }
-                NodeState::Died(death) if death.is_for_want_of_memory() => {
+                NodeState::Died(death) if death.is_out_of_memory() => {
                     self.after
                         .add_death(arena, "after the memory limit was lifted", &death);
                     arena.nodes.start(node)?;
@@ -266,5 +266,5 @@ impl Fault for NoMemory {
 
 /// Whether the fault that limited the process `pid` restarts the node. Behind a wrapper, another process has died.
 fn must_restart(arena: Arena<'_>, death: &Death, pid: u32) -> bool {
-    death.is_for_want_of_memory() || death.pid == pid && arena.nodes.is_excused(death)
+    death.is_out_of_memory() || death.pid == pid && arena.nodes.is_exit_explained(death)
 }

@@ -209,7 +209,7 @@ impl MinorityCorruption {
         let must_restart = match arena.nodes.kill(node) {
             Ok(_) => true,
             Err(ProcessError::NotRunning(_)) => false,
-            Err(ProcessError::Died(death)) if arena.nodes.is_excused(&death) => true,
+            Err(ProcessError::Died(death)) if arena.nodes.is_exit_explained(&death) => true,
             Err(ProcessError::Died(death)) => {
                 self.evidence
                     .add(false, format!("{death}; its files were not corrupted"));

@@ -65,7 +65,7 @@ pub(crate) use whole::check_network_is_whole;
 use crate::actions::{Actions, NodeControl};
 use crate::commands::FaultCommands;
 use crate::disk::{Corruption, Disk, DiskError, Refusal, Tail};
-use crate::firewall::{FirewallError, Treatment};
+use crate::firewall::{FirewallAction, FirewallError};
 use crate::grudge::CutShape;
 use crate::impair::ImpairError;
 use crate::membership::Membership;
@@ -178,7 +178,7 @@ impl Evidence {
 
     /// Adds a process exit. It supports the fault if a disk or memory fault explains it, and contradicts it otherwise.
     fn add_death(&mut self, arena: Arena<'_>, when: &str, death: &Death) {
-        match arena.nodes.is_excused(death) {
+        match arena.nodes.is_exit_explained(death) {
             true => self.sentences.push(format!("{when}, {}", death.in_short())),
             false => self.objections.push(format!("{when}, {death}")),
         }
@@ -378,7 +378,9 @@ pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
     }
     let aim = |set| Aim::new(set, scheduled);
     match scheduled.variant.base() {
-        FaultVariant::Partition(_) => Box::new(partition::Partition::new(scheduled.clone(), Treatment::Drop)),
+        FaultVariant::Partition(_) => {
+            Box::new(partition::Partition::new(scheduled.clone(), FirewallAction::Drop))
+        }
         FaultVariant::Kill(set) => Box::new(kill::Kill::new(aim(set))),
         FaultVariant::Pause(set) => Box::new(pause::Pause::new(aim(set))),
         FaultVariant::Drift(variant) => {
@@ -397,9 +399,10 @@ pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
             Box::new(clock::Clock::new(aim(set), bend, scheduled.seed))
         }
         FaultVariant::Loss(variant) => Box::new(loss::Loss::new(variant, scheduled)),
-        FaultVariant::Cut(CutShape::MinorityThird | CutShape::Random) => {
-            Box::new(partition::Partition::new(scheduled.clone(), Treatment::Sever))
-        }
+        FaultVariant::Cut(CutShape::MinorityThird | CutShape::Random) => Box::new(partition::Partition::new(
+            scheduled.clone(),
+            FirewallAction::Sever,
+        )),
         FaultVariant::Cut(CutShape::Clients) => Box::new(clients::Clients::new(scheduled.clone())),
         FaultVariant::Cut(CutShape::Flapping) => Box::new(flapping::Flapping::new(scheduled)),
         FaultVariant::Cut(CutShape::Reset) => Box::new(reset::Reset::new(scheduled.clone())),

@@ -21,7 +21,7 @@ use splitbrain_clock::real;
 use super::aim::{find_leaders, instead_of_leader, leader_patience};
 use super::treated::Treated;
 use super::{Arena, Effects, Evidence, Fault, FaultError, workloads};
-use crate::firewall::{Firewall, Treatment};
+use crate::firewall::{Firewall, FirewallAction};
 use crate::grudge::{CutShape, Grudge, PartitionShape};
 use crate::network::{Channel, Endpoint, Network, ProbeRound};
 use crate::node::Node;
@@ -40,7 +40,7 @@ type Drops = BTreeMap<(Node, Node), u64>;
 pub(super) struct Partition {
     scheduled: ScheduledFault,
     /// The firewall treatment that blocks the links.
-    treatment: Treatment,
+    treatment: FirewallAction,
     /// The probe channel that observes the partition.
     channel: Channel,
     /// Whether a leader was to be isolated, but none was known.
@@ -55,9 +55,9 @@ pub(super) struct Partition {
 }
 
 impl Partition {
-    pub(super) fn new(scheduled: ScheduledFault, treatment: Treatment) -> Self {
+    pub(super) fn new(scheduled: ScheduledFault, treatment: FirewallAction) -> Self {
         let channel = match treatment {
-            Treatment::Drop => Channel::Ways,
+            FirewallAction::Drop => Channel::Partitions,
             _ => Channel::Cuts,
         };
         Self {
@@ -119,7 +119,7 @@ impl Partition {
     fn affected(&self, arena: Arena<'_>) -> Vec<Node> {
         match arena.network.spans_groups() && self.scheduled.variant.takes_names() != Naming::MustNot {
             true => self.scheduled.nodes.clone(),
-            false => self.grudge.struck(arena.network.nodes()),
+            false => self.grudge.affected_nodes(arena.network.nodes()),
         }
     }
 
@@ -241,7 +241,7 @@ fn instead(drawn: &Grudge, nodes: &[Node], members: &[Node], seed: u64) -> Optio
     if drawn.is_empty() || members.len() < 2 || drawn.pairs().any(parts) {
         return None;
     }
-    let struck = drawn.struck(nodes);
+    let struck = drawn.affected_nodes(nodes);
     let (others, rest): (Vec<Node>, Vec<Node>) = members.iter().partition(|node| !struck.contains(node));
     let candidates = if others.is_empty() { rest } else { others };
     let at = rng::below(candidates.len() as u64, &mut rng::from_seed(seed)) as usize;
@@ -370,14 +370,14 @@ mod tests {
                     seed,
                 };
                 let grudge = scheduled.drawn_grudge(&nodes, &primaries);
-                prop_assert_eq!(scheduled.grudge(&nodes, &grudge.struck(&nodes)), grudge.clone());
+                prop_assert_eq!(scheduled.grudge(&nodes, &grudge.affected_nodes(&nodes)), grudge.clone());
                 // This also holds if the fault was redirected because its targets were not members.
                 let members = nodes.iter().filter(|node| absent & (1 << node.index()) == 0);
                 let members: Vec<Node> = members.copied().collect();
                 if let Some(member) = instead(&grudge, &nodes, &members, seed) {
                     prop_assert!(members.contains(&member));
                     let grudge = Grudge::isolating(&[member], &nodes);
-                    prop_assert_eq!(scheduled.grudge(&nodes, &grudge.struck(&nodes)), grudge);
+                    prop_assert_eq!(scheduled.grudge(&nodes, &grudge.affected_nodes(&nodes)), grudge);
                 }
             }
         }

@@ -39,7 +39,7 @@ impl Fault for Pause {
                 // It received the signal, so it must be resumed. The evidence records how many threads stopped.
                 Err(ProcessError::Late { .. }) => self.paused.push((node, arena.nodes.thread_states(node)?)),
                 // A disk fault will restart it.
-                Err(ProcessError::Died(death)) if arena.nodes.is_excused(&death) => {}
+                Err(ProcessError::Died(death)) if arena.nodes.is_exit_explained(&death) => {}
                 Err(ProcessError::Died(death)) => self.too_late.push(*death),
                 Err(error) => return Err(error.into()),
             }

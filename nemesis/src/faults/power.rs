@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::aim::Aim;
 use super::{Arena, Effects, Evidence, Fault, FaultError, disk, parallel, require_disks};
-use crate::disk::{DATA_LOSS, Lost, Model, NO_SYNC, Planted, Tail};
+use crate::disk::{DATA_LOSS, Discarded, Model, NO_SYNC, ProbeFile, Tail};
 use crate::node::{Node, NodeSet};
 use crate::process::{NodeState, ProcessError};
 use crate::schedule::ScheduledFault;
@@ -59,7 +59,7 @@ impl Power {
         };
         let inventory = disk.inventory();
         // Each node loses a different part.
-        let Lost {
+        let Discarded {
             bytes,
             metadata,
             kept,
@@ -95,8 +95,8 @@ impl Power {
         Ok(())
     }
 
-    fn look(&mut self, node: Node, planted: std::io::Result<Planted>) {
-        match planted.and_then(|planted| planted.look()) {
+    fn look(&mut self, node: Node, planted: std::io::Result<ProbeFile>) {
+        match planted.and_then(|planted| planted.check()) {
             Ok((holds, sentence)) => self.seen.add(holds, format!("on the disk of {node}, {sentence}")),
             // Another fault holds the disk, which has already reported what it lost.
             Err(error) => {
@@ -140,7 +140,7 @@ impl Fault for Power {
                 let disk = disk(arena, *node)?;
                 // Otherwise no unsynced page of a shared mapping could survive a torn write.
                 Ok(disk
-                    .plant()
+                    .write_probe_file()
                     .and_then(|planted| disk.write_back().map(|()| planted)))
             });
             planted.into_iter().collect::<Result<Vec<_>, _>>()

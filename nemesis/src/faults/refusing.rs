@@ -102,7 +102,7 @@ impl Refusing {
                 baseline: None,
                 _excuse: excuse,
             }),
-            NodeState::Died(death) if disk.excuses(&death) => self.restart(arena, node, death.pid)?,
+            NodeState::Died(death) if disk.explains_exit(&death) => self.restart(arena, node, death.pid)?,
             NodeState::Died(death) => self.after.add_death(arena, "when its disk was healed", &death),
             // Another fault keeps it down, and will restart it.
             NodeState::Down => {}
@@ -173,7 +173,7 @@ impl Refusing {
             return Ok(());
         }
         self.after.add_death(arena, "after its disk was healed", death);
-        match disk.excuses(death) {
+        match disk.explains_exit(death) {
             true => self.restart(arena, death.node, death.pid),
             false => Ok(()),
         }

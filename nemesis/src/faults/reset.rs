@@ -17,7 +17,7 @@ use splitbrain_clock::real;
 
 use super::partition::Partition;
 use super::{Arena, Effects, Evidence, Fault, FaultError};
-use crate::firewall::Treatment;
+use crate::firewall::FirewallAction;
 use crate::network::{Channel, Network};
 use crate::node::Node;
 use crate::schedule::ScheduledFault;
@@ -41,7 +41,7 @@ struct Connection {
 impl Reset {
     pub(super) fn new(scheduled: ScheduledFault) -> Self {
         Self {
-            cut: Partition::new(scheduled, Treatment::Reset),
+            cut: Partition::new(scheduled, FirewallAction::Reset),
             connections: Vec::new(),
         }
     }

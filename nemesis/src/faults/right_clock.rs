@@ -40,7 +40,7 @@ fn look(control: &ClockControl, span: Duration) -> Result<String, String> {
     thread::sleep(span);
     let both = first.and_then(|first| Ok((first, sharp_reading(control)?)));
     let (first, last) = both.map_err(|error| format!("its clock could not be read: {error}"))?;
-    let passed_us = last.asked.saturating_duration_since(first.answered).as_secs_f64() * 1e6;
+    let passed_us = last.sent.saturating_duration_since(first.received).as_secs_f64() * 1e6;
     let gained = last.gained_since(&first);
     let rates = (
         1.0 + gained.least_us / passed_us,
@@ -60,7 +60,7 @@ fn look(control: &ClockControl, span: Duration) -> Result<String, String> {
 /// Of a few readings, the one with the shortest round trip, which is the most precise (Cristian, "Probabilistic clock
 /// synchronization", 1989). A process that another fault stops periodically is running just after it has responded.
 fn sharp_reading(control: &ClockControl) -> io::Result<ClockReading> {
-    let took = |reading: &ClockReading| reading.answered.saturating_duration_since(reading.asked);
+    let took = |reading: &ClockReading| reading.received.saturating_duration_since(reading.sent);
     let mut sharpest = control.order(ClockOrder::Show, PATIENCE)?;
     for _ in 1..SHARP_TRIES {
         if took(&sharpest) <= SHARP {

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Evidence;
-use crate::impair::{Effect, Tally};
+use crate::impair::{Effect, PacketCounts};
 use crate::network::{Arrival, Endpoint, ProbeRound};
 use crate::node::Node;
 
@@ -47,7 +47,7 @@ pub(super) struct Seen {
     /// The number of duplicates.
     pub(super) copies: u64,
     /// The minimum and maximum latency.
-    pub(super) took: Option<(Duration, Duration)>,
+    pub(super) latency: Option<(Duration, Duration)>,
 }
 
 impl Seen {
@@ -56,18 +56,18 @@ impl Seen {
         self.missing += sent.saturating_sub(arrived);
         self.copies += (log.len() as u64).saturating_sub(arrived);
         let (mut latest, mut overtaken) = (0, 0);
-        for Arrival { number, took } in log {
+        for Arrival { number, latency } in log {
             overtaken += u64::from(*number < latest);
             latest = latest.max(*number);
-            let (least, most) = self.took.unwrap_or((*took, *took));
-            self.took = Some((least.min(*took), most.max(*took)));
+            let (least, most) = self.latency.unwrap_or((*latency, *latency));
+            self.latency = Some((least.min(*latency), most.max(*latency)));
         }
         self.overtaken += overtaken;
         self.orderly += u64::from(overtaken == 0 && !log.is_empty());
     }
 
     fn came_within(self, time: Duration) -> bool {
-        self.took.is_some_and(|(least, _)| least < time)
+        self.latency.is_some_and(|(least, _)| least < time)
     }
 }
 
@@ -76,8 +76,8 @@ impl Seen {
     fn weigh_delay(self, control: Self, least: Duration) -> (bool, String) {
         let holds = self.arrived > 0 && !self.came_within(least) && control.came_within(least);
         let ms = |time: Duration| time.as_secs_f64() * 1e3;
-        let (shortest, longest) = self.took.unwrap_or_default();
-        let usual = control.took.unwrap_or_default().0;
+        let (shortest, longest) = self.latency.unwrap_or_default();
+        let usual = control.latency.unwrap_or_default().0;
         let sentence = format!(
             "latency was {:.1} to {:.1} ms, versus {:.1} ms from the harness",
             ms(shortest),
@@ -87,28 +87,29 @@ impl Seen {
         (holds, sentence)
     }
 
-    fn weigh_order(self, control: Self, Tally { seen, struck }: Tally) -> (bool, String) {
-        let holds = self.overtaken > 0 && struck > 0 && control.orderly > 0;
+    fn weigh_order(self, control: Self, PacketCounts { seen, impaired }: PacketCounts) -> (bool, String) {
+        let holds = self.overtaken > 0 && impaired > 0 && control.orderly > 0;
         let (overtaken, arrived) = (self.overtaken, self.arrived);
         let sentence =
-            format!("{overtaken} of {arrived} were reordered, {struck} of {seen} packets were held back");
+            format!("{overtaken} of {arrived} were reordered, {impaired} of {seen} packets were held back");
         (holds, sentence)
     }
 
-    fn weigh_copies(self, control: Self, Tally { seen, struck }: Tally) -> (bool, String) {
-        let holds = (1..=struck).contains(&self.copies) && control.copies == 0;
+    fn weigh_copies(self, control: Self, PacketCounts { seen, impaired }: PacketCounts) -> (bool, String) {
+        let holds = (1..=impaired).contains(&self.copies) && control.copies == 0;
         let (copies, arrived) = (self.copies, self.arrived);
         let sentence =
-            format!("{copies} of {arrived} arrived twice, {struck} of {seen} packets were duplicated");
+            format!("{copies} of {arrived} arrived twice, {impaired} of {seen} packets were duplicated");
         (holds, sentence)
     }
 
-    fn weigh_damage(self, tally: Tally, refused: u64, percent: u8) -> (bool, String) {
-        let (Tally { seen, struck }, missing, sent) = (tally, self.missing, self.arrived + self.missing);
-        let was_done = missing <= struck && missing <= refused && is_share(tally, percent);
+    fn weigh_damage(self, tally: PacketCounts, refused: u64, percent: u8) -> (bool, String) {
+        let (PacketCounts { seen, impaired }, missing, sent) =
+            (tally, self.missing, self.arrived + self.missing);
+        let was_done = missing <= impaired && missing <= refused && is_share(tally, percent);
         let holds = self.arrived > 0 && missing > 0 && was_done;
         let sentence =
-            format!("{missing} of {sent} were rejected, {struck} of {seen} packets were corrupted");
+            format!("{missing} of {sent} were rejected, {impaired} of {seen} packets were corrupted");
         (holds, sentence)
     }
 }
@@ -146,7 +147,7 @@ impl Sightings {
     pub(super) fn is_decided(&self, (from, to): Way) -> bool {
         let (seen, control) = (self.of(Endpoint::Node(from), to), self.of(Endpoint::Harness, to));
         match self.effect {
-            Effect::Delay(spread) => control.came_within(spread.least()),
+            Effect::Delay(spread) => control.came_within(spread.min_delay()),
             Effect::Reorder(..) => seen.overtaken > 0 && control.orderly > 0,
             Effect::Duplicate(_) => seen.copies > 0,
             Effect::Corrupt(_) => seen.missing > 0 && seen.arrived > 0,
@@ -155,7 +156,7 @@ impl Sightings {
 
     /// Checks one direction against the confirmation rule of this module. `tally` counts all packets in this direction,
     /// and `refused` all datagrams that the receiver rejected.
-    pub(super) fn weigh(&self, (from, to): Way, tally: Tally, refused: u64, evidence: &mut Evidence) {
+    pub(super) fn weigh(&self, (from, to): Way, tally: PacketCounts, refused: u64, evidence: &mut Evidence) {
         let (seen, control) = (self.of(Endpoint::Node(from), to), self.of(Endpoint::Harness, to));
         let sent = seen.arrived + seen.missing;
         let what = format!("datagrams from {from} to {to}");
@@ -172,7 +173,7 @@ impl Sightings {
             return;
         }
         let (holds, sentence) = match self.effect {
-            Effect::Delay(spread) => seen.weigh_delay(control, spread.least()),
+            Effect::Delay(spread) => seen.weigh_delay(control, spread.min_delay()),
             Effect::Reorder(..) => seen.weigh_order(control, tally),
             Effect::Duplicate(_) => seen.weigh_copies(control, tally),
             Effect::Corrupt(percent) => seen.weigh_damage(tally, refused, percent),
@@ -187,7 +188,7 @@ impl Sightings {
             let seen = self.of(*from, node);
             let impaired = match self.effect {
                 _ if seen.missing > 0 => true,
-                Effect::Delay(spread) => !seen.came_within(spread.least()),
+                Effect::Delay(spread) => !seen.came_within(spread.min_delay()),
                 Effect::Reorder(..) => seen.overtaken > 0,
                 Effect::Duplicate(_) => seen.copies > 0,
                 Effect::Corrupt(_) => false,
@@ -208,17 +209,17 @@ impl Sightings {
 }
 
 /// Whether the affected fraction of the packets is within six standard deviations of `percent`.
-fn is_share(Tally { seen, struck }: Tally, percent: u8) -> bool {
+fn is_share(PacketCounts { seen, impaired }: PacketCounts, percent: u8) -> bool {
     let share = f64::from(percent) / 100.0;
     let expected = share * seen as f64;
     let deviation = (expected * (1.0 - share)).sqrt();
-    (struck as f64 - expected).abs() <= 6.0 * deviation + 1.0
+    (impaired as f64 - expected).abs() <= 6.0 * deviation + 1.0
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::impair::Spread;
+    use crate::impair::DelayDistribution;
 
     const WAY: Way = (Node(1), Node(2));
 
@@ -231,9 +232,9 @@ mod tests {
     fn seen(sent: u64, arrivals: &[(u64, u64)]) -> Seen {
         let log: Vec<Arrival> = arrivals
             .iter()
-            .map(|(number, took)| Arrival {
+            .map(|(number, latency)| Arrival {
                 number: *number,
-                took: ms(*took),
+                latency: ms(*latency),
             })
             .collect();
         let mut numbers: Vec<u64> = arrivals.iter().map(|(number, _)| *number).collect();
@@ -249,15 +250,15 @@ mod tests {
         let to = Endpoint::Node(WAY.1);
         sightings.ways.insert((Endpoint::Node(WAY.0), to), way);
         sightings.ways.insert((Endpoint::Harness, to), control);
-        let (seen, struck) = tally;
+        let (seen, impaired) = tally;
         let mut evidence = Evidence::default();
-        sightings.weigh(WAY, Tally { seen, struck }, refused, &mut evidence);
+        sightings.weigh(WAY, PacketCounts { seen, impaired }, refused, &mut evidence);
         evidence.is_proof()
     }
 
     #[test]
     fn delay_is_proven_only_against_the_control() {
-        let effect = Effect::Delay(Spread::Uniform(ms(40), ms(60)));
+        let effect = Effect::Delay(DelayDistribution::Uniform(ms(40), ms(60)));
         let proven = |way, control| proven(effect, way, control, (2, 2), 0);
         let control = seen(2, &[(1, 0), (2, 90)]);
         assert!(proven(seen(2, &[(1, 41), (2, 300)]), control));
@@ -272,7 +273,8 @@ mod tests {
 
     #[test]
     fn order_is_proven_lost_only_by_one_that_was_overtaken() {
-        let proven = |way, control, struck| proven(Effect::Reorder(25, ms(20)), way, control, (3, struck), 0);
+        let proven =
+            |way, control, impaired| proven(Effect::Reorder(25, ms(20)), way, control, (3, impaired), 0);
         let control = seen(3, &[(1, 0), (2, 0), (3, 0)]);
         let mixed = seen(3, &[(1, 0), (3, 0), (2, 20)]);
         assert_eq!(mixed.overtaken, 1);
@@ -284,7 +286,7 @@ mod tests {
 
     #[test]
     fn copies_are_proven_only_if_they_were_made() {
-        let proven = |way, control, struck| proven(Effect::Duplicate(25), way, control, (9, struck), 0);
+        let proven = |way, control, impaired| proven(Effect::Duplicate(25), way, control, (9, impaired), 0);
         let control = seen(2, &[(1, 0), (2, 0)]);
         let doubled = seen(2, &[(1, 0), (1, 0), (2, 0)]);
         assert!(proven(doubled, control, 1));
@@ -315,7 +317,7 @@ mod tests {
             sightings.impairment(&[WAY.0, WAY.1]).is_some()
         };
         let whole = seen(2, &[(1, 0), (2, 0)]);
-        let delay = Effect::Delay(Spread::Uniform(ms(40), ms(60)));
+        let delay = Effect::Delay(DelayDistribution::Uniform(ms(40), ms(60)));
         let effects = [
             delay,
             Effect::Reorder(25, ms(20)),

@@ -21,7 +21,7 @@ use crate::firewall::Firewall;
 use crate::network::{Channel, Endpoint, NODE_LINK, ProbeRound};
 use crate::node::Node;
 use crate::schedule::ScheduledFault;
-use crate::shaper::{BURST_BYTES, LATENCY_MS, Shaper, TREATMENT};
+use crate::shaper::{BURST_BYTES, FIREWALL_ACTION, LATENCY_MS, Shaper};
 
 /// The bandwidth of a slow link, in bits per second.
 const BITS_PER_S: u64 = 1_000_000;
@@ -124,7 +124,7 @@ impl Fault for Slow {
         let plan = nodes
             .iter()
             .map(|from| (*from, arena.network.affected_peers(*from, struck)));
-        let classified = Treated::new(Firewall::find()?, TREATMENT, plan.collect());
+        let classified = Treated::new(Firewall::find()?, FIREWALL_ACTION, plan.collect());
         self.classified.insert(classified).apply(arena.network)?;
         Ok(self.struck.clone())
     }
@@ -264,7 +264,10 @@ fn carried(round: &ProbeRound<'_>, from: Endpoint, receivers: &[Node], sending: 
         let logs = receivers.iter().map(|to| round.log(from, Endpoint::Node(*to)));
         logs.flatten()
     };
-    let longest = arrivals().map(|arrival| arrival.took).max().unwrap_or_default();
+    let longest = arrivals()
+        .map(|arrival| arrival.latency)
+        .max()
+        .unwrap_or_default();
     Carried {
         bytes: arrivals().count() as u64 * FRAME_BYTES,
         // The kernel limits the rate in real time.

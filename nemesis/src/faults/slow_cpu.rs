@@ -47,7 +47,7 @@ impl SlowCpu {
     fn wait_for_stops(&self) {
         let deadline = Instant::now() + real(PATIENCE);
         let waits = |(_, throttle): &(Node, Throttle)| {
-            let got = throttle.tally();
+            let got = throttle.statistics();
             got.stops == 0 && got.held.is_zero() && !got.ended
         };
         while self.throttles.iter().any(waits) && Instant::now() < deadline {
@@ -63,7 +63,7 @@ impl Fault for SlowCpu {
             match arena.nodes.throttle(node) {
                 Ok(throttle) => self.throttles.push((node, throttle)),
                 // A disk fault will restart it.
-                Err(ProcessError::Died(death)) if arena.nodes.is_excused(&death) => {}
+                Err(ProcessError::Died(death)) if arena.nodes.is_exit_explained(&death) => {}
                 Err(ProcessError::Died(death)) => self.too_late.push(*death),
                 Err(error) => return Err(error.into()),
             }
@@ -75,7 +75,7 @@ impl Fault for SlowCpu {
     fn keep_up(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         for index in 0..self.throttles.len() {
             let (node, throttle) = &self.throttles[index];
-            let (node, got) = (*node, throttle.tally());
+            let (node, got) = (*node, throttle.statistics());
             if !got.ended
                 || self.throttles[index + 1..]
                     .iter()
@@ -100,7 +100,7 @@ impl Fault for SlowCpu {
         self.wait_for_stops();
         let processors = thread::available_parallelism().map_or(1, |count| count.get() as u32);
         for (node, throttle) in &self.throttles {
-            let got = throttle.tally();
+            let got = throttle.statistics();
             if got.ended {
                 evidence.add(
                     true,

@@ -68,7 +68,7 @@ impl Terminate {
                     return Ok(());
                 }
                 // A disk fault will restart it.
-                NodeState::Died(death) if arena.nodes.is_excused(&death) => {
+                NodeState::Died(death) if arena.nodes.is_exit_explained(&death) => {
                     let after = Some(asked.elapsed());
                     let died = Some(death);
                     self.ended.push((node, Ended { pid, after, died }));
@@ -104,9 +104,9 @@ impl Fault for Terminate {
         let mut asked = Vec::new();
         let mut first_error = Ok(());
         for node in self.aim.choose(arena, is_running)? {
-            match arena.nodes.ask_to_end(node) {
+            match arena.nodes.terminate(node) {
                 Ok(pid) => asked.push((node, pid)),
-                Err(ProcessError::Died(death)) if arena.nodes.is_excused(&death) => {}
+                Err(ProcessError::Died(death)) if arena.nodes.is_exit_explained(&death) => {}
                 Err(ProcessError::Died(death)) => self.died.push(*death),
                 Err(error) => first_error = first_error.and(Err(error.into())),
             }

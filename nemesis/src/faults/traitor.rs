@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use super::clock::{PATIENCE, control};
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::{Node, names};
-use crate::process::{Candor, NodeState};
+use crate::process::{ByzantineStatus, NodeState};
 use crate::rng;
 use crate::schedule::{ScheduledFault, TraitorVariant};
 
@@ -36,7 +36,7 @@ pub(super) struct Betrayal {
 struct Liar {
     node: Node,
     /// Its last report, once it has been switched.
-    said: Option<Candor>,
+    said: Option<ByzantineStatus>,
     /// Its count of forged messages before the fault.
     before: u64,
     /// The messages that its earlier processes forged during this fault.
@@ -54,7 +54,7 @@ impl Liar {
     }
 
     /// Records a report.
-    fn note(&mut self, said: Candor) {
+    fn note(&mut self, said: ByzantineStatus) {
         if self.said.is_none_or(|before| before.pid != said.pid) {
             self.earlier = self.forged();
             self.before = said.forged;
@@ -76,7 +76,7 @@ impl Liar {
         let NodeState::Running { pid } = arena.nodes.state(self.node)? else {
             return Ok(());
         };
-        let is_told = self.said.is_some_and(|said| said.pid == pid && said.lies);
+        let is_told = self.said.is_some_and(|said| said.pid == pid && said.is_enabled);
         let order = (!is_told).then_some(true);
         // A node that has just started, or is paused, is retried on the next call.
         if let Ok(said) = ask(arena, self.node, order, PATIENCE)? {
@@ -170,7 +170,7 @@ impl Fault for Betrayal {
             match arena.nodes.state(*node)? {
                 NodeState::Running { .. } => match ask(arena, *node, None, PATIENCE)? {
                     Ok(said) => evidence.add(
-                        !said.lies,
+                        !said.is_enabled,
                         format!("after healing, {node} reports that it is honest"),
                     ),
                     Err(error) => evidence.sentences.push(format!(
@@ -197,10 +197,13 @@ fn ask(
     node: Node,
     lies: Option<bool>,
     patience: Duration,
-) -> Result<io::Result<Candor>, FaultError> {
+) -> Result<io::Result<ByzantineStatus>, FaultError> {
     let (control, deadline) = (control(arena, node)?, Instant::now() + patience);
     loop {
-        match control.candor(lies, patience).ok_or(FaultError::Candid(node))? {
+        match control
+            .byzantine_mode(lies, patience)
+            .ok_or(FaultError::Candid(node))?
+        {
             Err(error)
                 if matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::NotFound)
                     && Instant::now() < deadline =>
@@ -220,7 +223,7 @@ pub(crate) fn check_nobody_lies(arena: Arena<'_>) -> Result<Vec<String>, FaultEr
             continue;
         }
         match ask(arena, node, None, PATIENCE)? {
-            Ok(said) if said.lies => objections.push(format!("{node} is still in Byzantine mode")),
+            Ok(said) if said.is_enabled => objections.push(format!("{node} is still in Byzantine mode")),
             Ok(_) => {}
             Err(error) => objections.push(format!("cannot determine whether {node} is honest: {error}")),
         }
@@ -235,9 +238,9 @@ mod tests {
     #[test]
     fn what_was_forged_is_counted_over_all_processes_and_from_the_order_on() {
         let mut liar = Liar::new(Node(1));
-        let said = |pid, forged| Candor {
+        let said = |pid, forged| ByzantineStatus {
             pid,
-            lies: true,
+            is_enabled: true,
             forged,
         };
         assert_eq!(liar.forged(), 0);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use super::{FaultError, parallel};
-use crate::firewall::{Count, Firewall, Treatment};
+use crate::firewall::{Count, Firewall, FirewallAction};
 use crate::grudge::Grudge;
 use crate::network::Network;
 use crate::node::Node;
@@ -13,7 +13,7 @@ use crate::node::Node;
 #[derive(Clone, Debug)]
 pub(super) struct Treated {
     firewall: Firewall,
-    treatment: Treatment,
+    treatment: FirewallAction,
     plan: Vec<(Node, Vec<Ipv4Addr>)>,
     /// The nodes where it is active.
     in_force: Vec<Node>,
@@ -24,7 +24,11 @@ pub(super) struct Treated {
 
 impl Treated {
     /// Plans a treatment without applying it.
-    pub(super) fn new(firewall: Firewall, treatment: Treatment, plan: Vec<(Node, Vec<Ipv4Addr>)>) -> Self {
+    pub(super) fn new(
+        firewall: Firewall,
+        treatment: FirewallAction,
+        plan: Vec<(Node, Vec<Ipv4Addr>)>,
+    ) -> Self {
         Self {
             firewall,
             treatment,
@@ -37,7 +41,7 @@ impl Treated {
 
     /// Plans the treatment of a grudge's links without applying it.
     pub(super) fn by_grudge(
-        treatment: Treatment,
+        treatment: FirewallAction,
         grudge: &Grudge,
         network: &Network,
     ) -> Result<Self, FaultError> {
@@ -45,7 +49,7 @@ impl Treated {
             let sources: Vec<Ipv4Addr> = sources.iter().map(|from| network.address(*from)).collect();
             (by, sources)
         });
-        let is_silent = matches!(treatment, Treatment::Drop | Treatment::Sever);
+        let is_silent = matches!(treatment, FirewallAction::Drop | FirewallAction::Sever);
         Ok(Self {
             blocks: grudge.pairs().filter(|_| is_silent).collect(),
             ..Self::new(Firewall::find()?, treatment, plan.collect())

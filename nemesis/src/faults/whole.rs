@@ -33,7 +33,7 @@ pub(crate) fn check_network_is_whole(arena: Arena<'_>) -> Result<Vec<String>, Fa
             objections.push(format!("packets to {node} are still impaired"));
         }
     }
-    for (from, to) in probe(arena.network, Channel::Ways, |_, _| true)?.1 {
+    for (from, to) in probe(arena.network, Channel::Partitions, |_, _| true)?.1 {
         objections.push(format!("a probe from {from} to {to} was lost"));
     }
     Ok(objections)

@@ -137,17 +137,17 @@ fn some_of(nodes: &[Node], count: usize, named: &[Node], rng: &mut ChaCha8Rng) -
 
 fn random(nodes: &[Node], rng: &mut ChaCha8Rng) -> Grudge {
     let percent = rng::between(RANDOM_PERCENT.0, RANDOM_PERCENT.1, rng);
-    let mut ways = Vec::new();
+    let mut directions = Vec::new();
     for by in nodes {
-        ways.extend(nodes.iter().filter(|from| *from != by).map(|from| (*by, *from)));
+        directions.extend(nodes.iter().filter(|from| *from != by).map(|from| (*by, *from)));
     }
     let mut grudge = Grudge::default();
-    for (by, from) in &ways {
+    for (by, from) in &directions {
         if rng::below(100, rng) < percent {
             grudge.drop_packets(*by, *from);
         }
     }
-    if let (true, Some((by, from))) = (grudge.is_empty(), pick(&ways, rng)) {
+    if let (true, Some((by, from))) = (grudge.is_empty(), pick(&directions, rng)) {
         grudge.drop_packets(by, from);
     }
     grudge
@@ -178,7 +178,7 @@ mod tests {
         }
 
         #[test]
-        fn named_nodes_are_cut_off_together(count in 3..10_u16, named in 1..3_u16, seed: u64) {
+        fn named_nodes_are_isolated_together(count in 3..10_u16, named in 1..3_u16, seed: u64) {
             let (nodes, named) = (Node::range(count), Node::range(named));
             for shape in [CutShape::MinorityThird, CutShape::Reset] {
                 let grudge = shape.grudge(&named, &nodes, &mut rng::from_seed(seed));
@@ -189,7 +189,7 @@ mod tests {
         }
 
         #[test]
-        fn reset_parts_halves(count in 2..10_u16, seed: u64) {
+        fn reset_separates_two_halves(count in 2..10_u16, seed: u64) {
             let nodes = Node::range(count);
             let grudge = CutShape::Reset.grudge(&[], &nodes, &mut rng::from_seed(seed));
             let side = grudge.visible(nodes[0], &nodes).len();
@@ -197,7 +197,7 @@ mod tests {
         }
 
         #[test]
-        fn what_follows_from_a_draw_is_never_empty_nor_about_others(count in 2..10_u16, seed: u64) {
+        fn a_generated_grudge_is_not_empty_and_has_only_known_nodes(count in 2..10_u16, seed: u64) {
             let nodes = Node::range(count);
             let random = CutShape::Random.grudge(&[], &nodes, &mut rng::from_seed(seed));
             let flapping = flapping_links(&Vec::from_iter(Grudge::isolating(&nodes, &nodes).pairs().filter(|(a, b)| a < b)), &mut rng::from_seed(seed));
@@ -212,7 +212,7 @@ mod tests {
         }
 
         #[test]
-        fn what_cuts_no_nodes_apart_has_no_grudge(count in 1..10_u16, seed: u64) {
+        fn a_shape_that_separates_no_nodes_has_no_grudge(count in 1..10_u16, seed: u64) {
             let nodes = Node::range(count);
             for shape in [CutShape::Clients, CutShape::Flapping] {
                 prop_assert!(shape.grudge(&[], &nodes, &mut rng::from_seed(seed)).is_empty());

@@ -86,7 +86,7 @@ impl Grudge {
     /// The nodes to report as affected: those of `all` with the most blocked links. If the partition is symmetric, that
     /// is all of them.
     #[must_use]
-    pub fn struck(&self, all: &[Node]) -> Vec<Node> {
+    pub fn affected_nodes(&self, all: &[Node]) -> Vec<Node> {
         let cut_off = |node: &Node| {
             let pairs = self.pairs();
             pairs.filter(|(by, from)| by == node || from == node).count()
@@ -316,7 +316,7 @@ mod tests {
 
     use super::*;
 
-    fn draw(shape: PartitionShape, count: u16, primaries: &[Node], seed: u64) -> (Vec<Node>, Grudge) {
+    fn generate(shape: PartitionShape, count: u16, primaries: &[Node], seed: u64) -> (Vec<Node>, Grudge) {
         let nodes = Node::range(count);
         let grudge = shape.grudge(&nodes, primaries, &mut rng::from_seed(seed));
         (nodes, grudge)
@@ -330,7 +330,7 @@ mod tests {
     fn majorities_ring_links_are_distinct_majorities_for_any_count() {
         for count in 3..=64 {
             let links = majorities_ring_links(count);
-            let neighbourhoods: BTreeSet<Vec<usize>> = (0..count)
+            let neighborhoods: BTreeSet<Vec<usize>> = (0..count)
                 .map(|a| {
                     (0..count)
                         .filter(|b| a == *b || links.contains(&(a.min(*b), a.max(*b))))
@@ -338,14 +338,14 @@ mod tests {
                 })
                 .inspect(|seen| assert!(seen.len() >= majority(count), "{count}"))
                 .collect();
-            assert_eq!(neighbourhoods.len(), count, "two nodes of {count} see the same");
+            assert_eq!(neighborhoods.len(), count, "two nodes of {count} see the same");
         }
     }
 
     proptest! {
         #[test]
         fn one_isolates_a_single_node(count in 2..10_u16, seed: u64) {
-            let (nodes, grudge) = draw(PartitionShape::One, count, &[], seed);
+            let (nodes, grudge) = generate(PartitionShape::One, count, &[], seed);
             let alone = nodes.iter().filter(|node| grudge.visible(**node, &nodes).len() == 1).count();
             prop_assert_eq!(alone, if count == 2 { 2 } else { 1 });
             prop_assert_eq!(grudge.pairs().count(), 2 * (nodes.len() - 1));
@@ -354,7 +354,7 @@ mod tests {
 
         #[test]
         fn halves_are_two_components_of_even_size(count in 2..10_u16, seed: u64) {
-            let (nodes, grudge) = draw(PartitionShape::Halves, count, &[], seed);
+            let (nodes, grudge) = generate(PartitionShape::Halves, count, &[], seed);
             let components: BTreeSet<_> = nodes.iter().map(|node| grudge.visible(*node, &nodes)).collect();
             let sizes: Vec<usize> = components.iter().map(BTreeSet::len).collect();
             prop_assert_eq!(sizes.len(), 2);
@@ -364,9 +364,9 @@ mod tests {
         }
 
         #[test]
-        fn isolated_leader_leaves_each_leader_alone(count in 2..10_u16, seed: u64, leaders in 1..3_u16) {
+        fn isolated_leader_isolates_each_leader(count in 2..10_u16, seed: u64, leaders in 1..3_u16) {
             let primaries = Node::range(leaders.min(count - 1));
-            let (nodes, grudge) = draw(PartitionShape::IsolatedLeader, count, &primaries, seed);
+            let (nodes, grudge) = generate(PartitionShape::IsolatedLeader, count, &primaries, seed);
             for node in &nodes {
                 let seen = grudge.visible(*node, &nodes).len();
                 let expected = if primaries.contains(node) { 1 } else { nodes.len() - primaries.len() };
@@ -375,7 +375,7 @@ mod tests {
         }
 
         #[test]
-        fn named_nodes_are_cut_off_as_the_shape_says(count in 3..10_u16, named in 1..3_u16) {
+        fn named_nodes_are_partitioned_according_to_the_shape(count in 3..10_u16, named in 1..3_u16) {
             let (nodes, named) = (Node::range(count), Node::range(named));
             for shape in PartitionShape::ALL.into_iter().filter(|shape| shape.takes_names()) {
                 let grudge = shape.grudge_against(&named, &nodes);
@@ -393,15 +393,15 @@ mod tests {
         }
 
         #[test]
-        fn isolated_leader_without_a_leader_isolates_someone(count in 3..10_u16, seed: u64) {
-            let (nodes, grudge) = draw(PartitionShape::IsolatedLeader, count, &[Node(99)], seed);
+        fn isolated_leader_without_a_leader_isolates_another_node(count in 3..10_u16, seed: u64) {
+            let (nodes, grudge) = generate(PartitionShape::IsolatedLeader, count, &[Node(99)], seed);
             let alone = nodes.iter().filter(|node| grudge.visible(**node, &nodes).len() == 1).count();
             prop_assert_eq!(alone, 1);
         }
 
         #[test]
         fn majorities_ring_shows_each_node_another_majority(count in 3..10_u16, seed: u64) {
-            let (nodes, grudge) = draw(PartitionShape::MajoritiesRing, count, &[], seed);
+            let (nodes, grudge) = generate(PartitionShape::MajoritiesRing, count, &[], seed);
             let seen: BTreeSet<_> = nodes.iter().map(|node| grudge.visible(*node, &nodes)).collect();
             prop_assert_eq!(seen.len(), nodes.len());
             prop_assert!(seen.iter().all(|visible| visible.len() >= majority(nodes.len())));
@@ -411,19 +411,19 @@ mod tests {
 
         #[test]
         fn bridge_joins_two_halves_by_one_node(count in 3..10_u16, seed: u64) {
-            let (nodes, grudge) = draw(PartitionShape::Bridge, count, &[], seed);
-            let whole: Vec<Node> =
+            let (nodes, grudge) = generate(PartitionShape::Bridge, count, &[], seed);
+            let bridges: Vec<Node> =
                 nodes.iter().copied().filter(|node| grudge.visible(*node, &nodes).len() == nodes.len()).collect();
-            prop_assert_eq!(whole.len(), 1);
-            let rest: Vec<Node> = nodes.iter().copied().filter(|node| *node != whole[0]).collect();
+            prop_assert_eq!(bridges.len(), 1);
+            let rest: Vec<Node> = nodes.iter().copied().filter(|node| *node != bridges[0]).collect();
             let components: BTreeSet<_> = rest.iter().map(|node| grudge.visible(*node, &rest)).collect();
             prop_assert_eq!(components.len(), 2);
             prop_assert_eq!(components.iter().map(BTreeSet::len).sum::<usize>(), rest.len());
         }
 
         #[test]
-        fn one_way_never_cuts_back(count in 2..10_u16, seed: u64) {
-            let (nodes, grudge) = draw(PartitionShape::OneWay, count, &[], seed);
+        fn one_way_never_blocks_the_reverse_direction(count in 2..10_u16, seed: u64) {
+            let (nodes, grudge) = generate(PartitionShape::OneWay, count, &[], seed);
             prop_assert!(grudge.pairs().all(|(by, from)| !grudge.drops(from, by)));
             let receivers = grudge.by_node().count();
             prop_assert_eq!(grudge.pairs().count(), receivers * (nodes.len() - receivers));
@@ -431,9 +431,9 @@ mod tests {
         }
 
         #[test]
-        fn no_shape_is_empty_or_about_unknown_nodes(count in 1..10_u16, seed: u64) {
+        fn every_shape_is_nonempty_and_has_only_known_nodes(count in 1..10_u16, seed: u64) {
             for shape in PartitionShape::ALL {
-                let (nodes, grudge) = draw(shape, count, &[Node(1)], seed);
+                let (nodes, grudge) = generate(shape, count, &[Node(1)], seed);
                 prop_assert_eq!(grudge.is_empty(), !shape.exists(nodes.len()), "{}", shape);
                 prop_assert!(grudge.pairs().all(|(by, from)| by != from && nodes.contains(&by) && nodes.contains(&from)));
             }

@@ -15,7 +15,7 @@ use crate::rng;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Effect {
     /// Delays each packet by a random time, but preserves the order of each peer's packets.
-    Delay(Spread),
+    Delay(DelayDistribution),
     /// Holds this percentage of the packets for this long, so that later ones overtake them.
     Reorder(u8, Duration),
     /// Duplicates this percentage of the packets.
@@ -26,7 +26,7 @@ pub enum Effect {
 
 /// How delays are distributed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Spread {
+pub enum DelayDistribution {
     /// Uniformly between a minimum and a maximum.
     Uniform(Duration, Duration),
     /// By a Pareto distribution of shape 2, from a minimum and capped at a maximum. Half of the delays are below 1.4
@@ -34,10 +34,10 @@ pub enum Spread {
     Pareto(Duration, Duration),
 }
 
-impl Spread {
+impl DelayDistribution {
     /// The minimum delay.
     #[must_use]
-    pub fn least(self) -> Duration {
+    pub fn min_delay(self) -> Duration {
         match self {
             Self::Uniform(least, _) | Self::Pareto(least, _) => least,
         }
@@ -45,13 +45,13 @@ impl Spread {
 
     /// The maximum delay.
     #[must_use]
-    pub fn most(self) -> Duration {
+    pub fn max_delay(self) -> Duration {
         match self {
             Self::Uniform(_, most) | Self::Pareto(_, most) => most,
         }
     }
 
-    fn draw(self, rng: &mut ChaCha8Rng) -> Duration {
+    fn sample(self, rng: &mut ChaCha8Rng) -> Duration {
         match self {
             Self::Uniform(least, most) => {
                 let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
@@ -81,11 +81,11 @@ impl Effect {
 
 /// The packet counters for one peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct PacketCounts {
     /// The packets received.
     pub seen: u64,
     /// The packets that were impaired.
-    pub struck: u64,
+    pub impaired: u64,
 }
 
 /// The impairments of one packet.
@@ -105,7 +105,7 @@ pub(super) struct Applied {
     pub(super) effect: Effect,
     sources: BTreeSet<Ipv4Addr>,
     rng: ChaCha8Rng,
-    pub(super) tallies: BTreeMap<Ipv4Addr, Tally>,
+    pub(super) counts_by_source: BTreeMap<Ipv4Addr, PacketCounts>,
     /// The release time of each peer's last packet, which no later one may overtake.
     last: BTreeMap<Ipv4Addr, Instant>,
 }
@@ -116,7 +116,7 @@ impl Applied {
             effect,
             sources: sources.iter().copied().collect(),
             rng,
-            tallies: BTreeMap::new(),
+            counts_by_source: BTreeMap::new(),
             last: BTreeMap::new(),
         }
     }
@@ -129,34 +129,34 @@ impl Applied {
     }
 
     fn add_to(&mut self, decision: &mut Decision, kind: Kind) {
-        let tally = self.tallies.entry(kind.source).or_default();
-        tally.seen += 1;
-        let mut strikes = |percent: u8| rng::below(100, &mut self.rng) < u64::from(percent);
-        let struck = match self.effect {
-            Effect::Delay(spread) => {
+        let counts = self.counts_by_source.entry(kind.source).or_default();
+        counts.seen += 1;
+        let mut selects = |percent: u8| rng::below(100, &mut self.rng) < u64::from(percent);
+        let is_impaired = match self.effect {
+            Effect::Delay(distribution) => {
                 let last = self.last.entry(kind.source).or_insert(decision.release);
-                *last = (*last).max(decision.release + spread.draw(&mut self.rng));
+                *last = (*last).max(decision.release + distribution.sample(&mut self.rng));
                 decision.release = *last;
                 true
             }
             Effect::Reorder(percent, time) => {
-                let strikes = strikes(percent);
-                if strikes {
+                let is_selected = selects(percent);
+                if is_selected {
                     decision.release += time;
                 }
-                strikes
+                is_selected
             }
             Effect::Duplicate(percent) => {
-                decision.copy = strikes(percent);
+                decision.copy = selects(percent);
                 decision.copy
             }
             Effect::Corrupt(percent) => {
-                let strikes = strikes(percent);
-                decision.flip = strikes.then(|| self.rng.next_u64());
-                strikes
+                let is_selected = selects(percent);
+                decision.flip = is_selected.then(|| self.rng.next_u64());
+                is_selected
             }
         };
-        tally.struck += u64::from(struck);
+        counts.impaired += u64::from(is_impaired);
     }
 }
 
@@ -204,14 +204,17 @@ mod tests {
     }
 
     #[test]
-    fn delays_keep_their_bounds_and_the_order() {
+    fn delays_are_bounded_and_preserve_the_order() {
         let ms = Duration::from_millis;
-        for spread in [Spread::Uniform(ms(40), ms(60)), Spread::Pareto(ms(5), ms(500))] {
-            let releases = releases(Effect::Delay(spread), 2_000);
+        for distribution in [
+            DelayDistribution::Uniform(ms(40), ms(60)),
+            DelayDistribution::Pareto(ms(5), ms(500)),
+        ] {
+            let releases = releases(Effect::Delay(distribution), 2_000);
             assert!(
                 releases
                     .iter()
-                    .all(|(delay, _)| (spread.least()..=spread.most()).contains(delay))
+                    .all(|(delay, _)| (distribution.min_delay()..=distribution.max_delay()).contains(delay))
             );
             assert!(releases.is_sorted_by_key(|(_, decision)| decision.release));
             let shortest = releases.iter().map(|(delay, _)| *delay).min();
@@ -223,49 +226,52 @@ mod tests {
     #[test]
     fn half_of_a_heavy_tail_is_short_and_some_is_long() {
         let ms = Duration::from_millis;
-        let spread = Spread::Pareto(ms(5), ms(500));
+        let distribution = DelayDistribution::Pareto(ms(5), ms(500));
         let mut rng = rng::from_seed(3);
-        let mut delays: Vec<Duration> = (0..10_000).map(|_| spread.draw(&mut rng)).collect();
+        let mut delays: Vec<Duration> = (0..10_000).map(|_| distribution.sample(&mut rng)).collect();
         delays.sort();
         assert!((ms(6)..ms(8)).contains(&delays[5_000]), "{:?}", delays[5_000]);
         assert!((ms(40)..ms(60)).contains(&delays[9_900]), "{:?}", delays[9_900]);
     }
 
     #[test]
-    fn shares_are_what_was_asked_for() {
+    fn the_impaired_fraction_is_the_requested_one() {
         let percents = [
             Effect::Reorder(25, Duration::from_millis(20)),
             Effect::Duplicate(25),
             Effect::Corrupt(25),
         ];
         for effect in percents {
-            let struck = |(delay, decision): &(Duration, Decision)| {
+            let is_impaired = |(delay, decision): &(Duration, Decision)| {
                 !delay.is_zero() || decision.copy || decision.flip.is_some()
             };
-            let struck = releases(effect, 4_000).iter().filter(|seen| struck(seen)).count();
-            assert!((850..1_150).contains(&struck), "{effect:?}: {struck}");
+            let impaired = releases(effect, 4_000)
+                .iter()
+                .filter(|seen| is_impaired(seen))
+                .count();
+            assert!((850..1_150).contains(&impaired), "{effect:?}: {impaired}");
         }
     }
 
     #[test]
-    fn effects_leave_other_peers_and_the_probes_of_others_alone() {
+    fn effects_ignore_other_peers_and_other_probe_channels() {
         let now = Instant::now();
         let mut effects = [applied(Effect::Duplicate(100))];
         let mut copies = |kind| decide(&mut effects, kind, now).copy;
         assert!(copies(kind(PEER, 9)));
         assert!(copies(kind(PEER, Channel::Copies.port())));
-        assert!(!copies(kind(PEER, Channel::Ways.port())));
+        assert!(!copies(kind(PEER, Channel::Partitions.port())));
         assert!(!copies(kind(PEER, Channel::Delays.port())));
         assert!(!copies(kind([10, 77, 0, 254], 9)));
-        let tally = effects[0].tallies[&Ipv4Addr::from(PEER)];
-        assert_eq!(tally, Tally { seen: 2, struck: 2 });
+        let counts = effects[0].counts_by_source[&Ipv4Addr::from(PEER)];
+        assert_eq!(counts, PacketCounts { seen: 2, impaired: 2 });
     }
 
     #[test]
-    fn effects_that_are_in_force_together_are_all_had() {
+    fn concurrent_effects_are_all_applied() {
         let (now, ms) = (Instant::now(), Duration::from_millis);
         let mut effects = [
-            applied(Effect::Delay(Spread::Uniform(ms(10), ms(10)))),
+            applied(Effect::Delay(DelayDistribution::Uniform(ms(10), ms(10)))),
             applied(Effect::Reorder(100, ms(20))),
             applied(Effect::Duplicate(100)),
             applied(Effect::Corrupt(100)),

@@ -24,11 +24,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-pub use effect::{Effect, Spread, Tally};
+pub use effect::{DelayDistribution, Effect, PacketCounts};
 use rand_chacha::ChaCha8Rng;
 
 use crate::events::Events;
-use crate::firewall::{Firewall, FirewallError, Treatment};
+use crate::firewall::{Firewall, FirewallAction, FirewallError};
 use crate::network::{Channel, Namespace};
 use effect::Applied;
 use latency::Latency;
@@ -153,7 +153,7 @@ impl Impairer {
             .and_then(|started| {
                 *worker = Some(started);
                 let firewall = Firewall::find()?;
-                Ok(firewall.add(Some(&self.namespace), Treatment::Queue(QUEUE), &self.peers)?)
+                Ok(firewall.add(Some(&self.namespace), FirewallAction::Queue(QUEUE), &self.peers)?)
             });
         if queued.is_err() {
             // The queue then has no reader, and no rule fills it.
@@ -185,7 +185,7 @@ impl Impairer {
             lock(&self.effects).clear();
             return Ok(());
         }
-        Firewall::find()?.remove(Some(&self.namespace), Treatment::Queue(QUEUE))?;
+        Firewall::find()?.remove(Some(&self.namespace), FirewallAction::Queue(QUEUE))?;
         lock(&self.effects).clear();
         match worker.take() {
             Some(worker) => worker.stop().map_err(ImpairError::Queue),
@@ -194,13 +194,15 @@ impl Impairer {
     }
 
     /// The counters for packets from `source`, of the effect that `channel` observes.
-    pub(crate) fn tally(&self, channel: Channel, source: Ipv4Addr) -> Tally {
+    pub(crate) fn counts(&self, channel: Channel, source: Ipv4Addr) -> PacketCounts {
         let effects = lock(&self.effects);
         let mut applied = effects
             .iter()
             .filter(|applied| applied.effect.channel() == channel);
-        let tally = applied.next().and_then(|applied| applied.tallies.get(&source));
-        tally.copied().unwrap_or_default()
+        let counts = applied
+            .next()
+            .and_then(|applied| applied.counts_by_source.get(&source));
+        counts.copied().unwrap_or_default()
     }
 
     /// Whether the effect that `channel` observes has applied to a packet.
@@ -208,7 +210,7 @@ impl Impairer {
         let effects = lock(&self.effects);
         effects
             .iter()
-            .any(|it| it.effect.channel() == channel && !it.tallies.is_empty())
+            .any(|it| it.effect.channel() == channel && !it.counts_by_source.is_empty())
     }
 
     /// Whether nothing is impaired.
@@ -218,12 +220,12 @@ impl Impairer {
 }
 
 /// Checks that a queue and its rule can be created in the caller's network namespace.
-pub(crate) fn try_out() -> Result<(), ImpairError> {
+pub(crate) fn probe_queue() -> Result<(), ImpairError> {
     let queue = Queue::bind(QUEUE).map_err(ImpairError::Queue)?;
     let firewall = Firewall::find()?;
     let peer = [Ipv4Addr::LOCALHOST];
-    firewall.add(None, Treatment::Queue(QUEUE), &peer)?;
-    firewall.remove(None, Treatment::Queue(QUEUE))?;
+    firewall.add(None, FirewallAction::Queue(QUEUE), &peer)?;
+    firewall.remove(None, FirewallAction::Queue(QUEUE))?;
     drop(queue);
     Ok(())
 }

@@ -56,10 +56,10 @@ impl Kind {
         })
     }
 
-    /// Flips the bit that `draw` selects among those covered by the TCP or UDP checksum, which always detects it. UDP's
+    /// Flips the bit that `random` selects among those covered by the TCP or UDP checksum, which always detects it. UDP's
     /// checksum field is excluded, because zero means that there is no checksum. So are its ports, because the kernel
     /// verifies the checksum on read, and a wrong port may have no reader. Returns whether a bit was flipped.
-    pub(super) fn flip_bit(self, packet: &mut [u8], draw: u64) -> bool {
+    pub(super) fn flip_bit(self, packet: &mut [u8], random: u64) -> bool {
         if !matches!(self.protocol, TCP | UDP) {
             return false;
         }
@@ -71,7 +71,7 @@ impl Kind {
         if places.is_empty() {
             return false;
         }
-        let bit = draw % (8 * places.len() as u64);
+        let bit = random % (8 * places.len() as u64);
         packet[places[(bit / 8) as usize]] ^= 1 << (bit % 8);
         true
     }
@@ -97,12 +97,12 @@ mod tests {
     }
 
     #[test]
-    fn probes_are_told_from_other_packets() {
+    fn probes_are_distinguished_from_other_packets() {
         let channel = |protocol, ports| Kind::of(&packet(protocol, ports, b"?")).unwrap().channel;
-        let (ways, cuts) = (Channel::Ways.port(), Channel::Cuts.port());
-        assert_eq!(channel(UDP, [ways, ways]), Some(Channel::Ways));
-        assert_eq!(channel(UDP, [ways, 9]), None);
-        assert_eq!(channel(TCP, [ways, ways]), None);
+        let (partitions, cuts) = (Channel::Partitions.port(), Channel::Cuts.port());
+        assert_eq!(channel(UDP, [partitions, partitions]), Some(Channel::Partitions));
+        assert_eq!(channel(UDP, [partitions, 9]), None);
+        assert_eq!(channel(TCP, [partitions, partitions]), None);
         assert_eq!(channel(TCP, [9, cuts]), Some(Channel::Cuts));
         assert_eq!(channel(TCP, [cuts, 9]), Some(Channel::Cuts));
         assert_eq!(channel(1, [cuts, cuts]), None);
@@ -113,21 +113,21 @@ mod tests {
 
     proptest! {
         #[test]
-        fn one_bit_is_flipped_and_never_of_a_header_that_must_stay(draw: u64, data: Vec<u8>, udp: bool) {
-            let whole = packet(if udp { UDP } else { TCP }, [1, 2], &data);
-            let mut flipped = whole.clone();
-            prop_assert!(Kind::of(&whole).unwrap().flip_bit(&mut flipped, draw));
-            let bits: u32 = whole.iter().zip(&flipped).map(|(a, b)| (a ^ b).count_ones()).sum();
+        fn one_bit_is_flipped_outside_the_protected_headers(random: u64, data: Vec<u8>, udp: bool) {
+            let original = packet(if udp { UDP } else { TCP }, [1, 2], &data);
+            let mut flipped = original.clone();
+            prop_assert!(Kind::of(&original).unwrap().flip_bit(&mut flipped, random));
+            let bits: u32 = original.iter().zip(&flipped).map(|(a, b)| (a ^ b).count_ones()).sum();
             prop_assert_eq!(bits, 1);
-            prop_assert_eq!(&whole[..20], &flipped[..20]);
-            prop_assert!(!udp || whole[20..24] == flipped[20..24] && whole[26..28] == flipped[26..28]);
+            prop_assert_eq!(&original[..20], &flipped[..20]);
+            prop_assert!(!udp || original[20..24] == flipped[20..24] && original[26..28] == flipped[26..28]);
         }
 
         #[test]
-        fn no_bytes_panic(bytes: Vec<u8>, draw: u64) {
+        fn arbitrary_packets_cause_no_panic(bytes: Vec<u8>, random: u64) {
             if let Some(kind) = Kind::of(&bytes) {
                 let mut bytes = bytes.clone();
-                let _ = kind.flip_bit(&mut bytes, draw);
+                let _ = kind.flip_bit(&mut bytes, random);
             }
         }
     }

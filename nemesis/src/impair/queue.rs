@@ -84,7 +84,7 @@ impl Queue {
         queue.configure(CFG_QUEUE_MAXLEN, &PACKETS_MAX.to_be_bytes())?;
         let fail_open = attribute(CFG_FLAGS, &FLAG_FAIL_OPEN.to_be_bytes());
         let mask = attribute(CFG_MASK, &FLAG_FAIL_OPEN.to_be_bytes());
-        queue.ask(&[fail_open, mask].concat())?;
+        queue.send_config(&[fail_open, mask].concat())?;
         Ok(queue)
     }
 
@@ -130,11 +130,11 @@ impl Queue {
     }
 
     fn configure(&mut self, kind: u16, value: &[u8]) -> io::Result<()> {
-        self.ask(&attribute(kind, value))
+        self.send_config(&attribute(kind, value))
     }
 
     /// Sends a configuration message, and waits for its acknowledgement.
-    fn ask(&mut self, attributes: &[u8]) -> io::Result<()> {
+    fn send_config(&mut self, attributes: &[u8]) -> io::Result<()> {
         self.send(MSG_CONFIG, libc::NLM_F_ACK as u16, attributes)?;
         loop {
             let length = match recv(self.socket.as_raw_fd(), &mut self.buffer, MsgFlags::empty()) {
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn packets_and_acknowledgements_are_told_apart() {
+    fn packets_and_acknowledgements_are_distinguished() {
         let header = attribute(ATTR_PACKET_HDR, &[0, 0, 1, 2, 8, 0, 1]);
         let body = [vec![0; 4], header, attribute(ATTR_PAYLOAD, b"hello")].concat();
         let packet = message(SUBSYSTEM_QUEUE << 8 | MSG_PACKET, &body);
@@ -223,7 +223,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_message_of_any_bytes_panics(bytes: Vec<u8>) {
+        fn arbitrary_messages_cause_no_panic(bytes: Vec<u8>) {
             let mut framed = message(SUBSYSTEM_QUEUE << 8 | MSG_PACKET, &bytes);
             let _ = (parse_packet(&bytes), parse_error(&bytes), parse_packet(&framed));
             framed.truncate(framed.len() / 2);

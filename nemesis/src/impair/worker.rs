@@ -188,7 +188,7 @@ impl Line {
             held.release = decision.release;
             let flipped = decision
                 .flip
-                .is_some_and(|draw| kind.flip_bit(&mut payload, draw));
+                .is_some_and(|random| kind.flip_bit(&mut payload, random));
             held.damaged = flipped.then(|| payload.clone());
             held.copy = decision.copy.then_some(payload);
             if let Some((flow, packet)) = classified {

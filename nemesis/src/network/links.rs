@@ -45,14 +45,14 @@ fn build_all(nodes: &[Node], namespaces: &[Namespace]) -> Result<(), NetworkErro
         .map(|node| address(*node))
         .chain([HARNESS_ADDRESS])
         .collect();
-    let world = RouteSocket::open()?;
-    world.add_bridge()?;
+    let host = RouteSocket::open()?;
+    host.add_bridge()?;
     let bridge = link_index(BRIDGE)?;
-    world.add_address(bridge, HARNESS_ADDRESS)?;
+    host.add_address(bridge, HARNESS_ADDRESS)?;
     for (node, namespace) in nodes.iter().zip(namespaces) {
-        world.add_veth_pair(bridge, *node, namespace)?;
+        host.add_veth_pair(bridge, *node, namespace)?;
     }
-    world.add_neighbors(bridge, HARNESS_ADDRESS, &addresses)?;
+    host.add_neighbors(bridge, HARNESS_ADDRESS, &addresses)?;
     for (node, namespace) in nodes.iter().zip(namespaces) {
         namespace.enter().map_err(failed("entering a namespace"))?;
         // Faults filter only IPv4, so a link-local address would bypass them. The kernel may have no IPv6.

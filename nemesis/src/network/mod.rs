@@ -236,7 +236,7 @@ impl Network {
         let deadline = Instant::now() + real(READY_LIMIT);
         loop {
             let round = self
-                .probe(Channel::Ways)
+                .probe(Channel::Partitions)
                 .and_then(|mut round| round.wait(|_, _| true, real(READY_ROUND)));
             let missing = round.map_err(|source| NetworkError::Io {
                 step: "probing the network",

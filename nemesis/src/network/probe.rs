@@ -43,7 +43,7 @@ impl fmt::Display for Endpoint {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Channel {
     /// Reachability, under partitions.
-    Ways,
+    Partitions,
     /// Packet loss.
     Losses,
     /// Reachability, under cuts.
@@ -65,7 +65,7 @@ pub enum Channel {
 impl Channel {
     /// Every channel.
     pub const ALL: [Self; 9] = [
-        Self::Ways,
+        Self::Partitions,
         Self::Losses,
         Self::Cuts,
         Self::Delays,
@@ -89,7 +89,7 @@ pub struct Arrival {
     /// Its sequence number. Those of a round are consecutive, in the order of sending.
     pub number: u64,
     /// The time from sending to reading it.
-    pub took: Duration,
+    pub latency: Duration,
 }
 
 /// The size of the smallest probe, in bytes. It holds the sequence number and the send time.
@@ -133,7 +133,7 @@ impl Probes {
             probes: &self.probes,
             epoch: self.epoch,
             numbers: first..first + times,
-            ways: BTreeMap::new(),
+            directions: BTreeMap::new(),
         };
         for number in round.numbers.clone() {
             for from in &self.probes {
@@ -193,7 +193,7 @@ pub struct ProbeRound<'a> {
     probes: &'a [Probe],
     epoch: Instant,
     numbers: Range<u64>,
-    ways: BTreeMap<(Endpoint, Endpoint), Arrived>,
+    directions: BTreeMap<(Endpoint, Endpoint), Arrived>,
 }
 
 /// The arrivals in one direction.
@@ -206,7 +206,7 @@ struct Arrived {
 }
 
 impl ProbeRound<'_> {
-    /// Waits until every datagram from `a` to `b` with `expected(a, b)` has arrived, for at most `patience`.
+    /// Waits until every datagram from `a` to `b` with `expected(a, b)` has arrived, for at most `max_wait`.
     /// Returns the directions in which some are missing.
     ///
     /// # Errors
@@ -214,14 +214,17 @@ impl ProbeRound<'_> {
     pub fn wait(
         &mut self,
         expected: impl Fn(Endpoint, Endpoint) -> bool,
-        patience: Duration,
+        max_wait: Duration,
     ) -> io::Result<Vec<(Endpoint, Endpoint)>> {
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + max_wait;
         loop {
             self.receive()?;
             let missing: Vec<_> = self
-                .all_ways()
-                .filter(|way| self.arrivals(way.0, way.1) < self.sent() && expected(way.0, way.1))
+                .all_directions()
+                .filter(|direction| {
+                    self.arrivals(direction.0, direction.1) < self.sent()
+                        && expected(direction.0, direction.1)
+                })
                 .collect();
             let left = deadline.saturating_duration_since(Instant::now());
             if missing.is_empty() || left.is_zero() {
@@ -259,15 +262,17 @@ impl ProbeRound<'_> {
     /// The number of datagrams from `from` to `to` that have arrived, excluding duplicates.
     #[must_use]
     pub fn arrivals(&self, from: Endpoint, to: Endpoint) -> u64 {
-        self.ways
+        self.directions
             .get(&(from, to))
-            .map_or(0, |way| way.numbers.len() as u64)
+            .map_or(0, |direction| direction.numbers.len() as u64)
     }
 
     /// The arrivals from `from` at `to` in order, including duplicates.
     #[must_use]
     pub fn log(&self, from: Endpoint, to: Endpoint) -> &[Arrival] {
-        self.ways.get(&(from, to)).map_or(&[], |way| &way.log)
+        self.directions
+            .get(&(from, to))
+            .map_or(&[], |direction| &direction.log)
     }
 
     /// The number of datagrams that were sent in each direction.
@@ -279,13 +284,16 @@ impl ProbeRound<'_> {
     /// The total number of arrivals, including duplicates.
     #[must_use]
     pub fn total(&self) -> usize {
-        self.ways.values().map(|way| way.log.len()).sum()
+        self.directions
+            .values()
+            .map(|direction| direction.log.len())
+            .sum()
     }
 
     /// Whether every datagram has arrived.
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        self.all_ways()
+        self.all_directions()
             .all(|(from, to)| self.arrivals(from, to) == self.sent())
     }
 
@@ -314,14 +322,14 @@ impl ProbeRound<'_> {
         if self.numbers.contains(&number)
             && let Some(from) = self.probes.iter().find(|probe| probe.address == source)
         {
-            let took = self.epoch.elapsed().saturating_sub(Duration::from_nanos(sent));
-            let way = self.ways.entry((from.endpoint, to)).or_default();
-            way.numbers.insert(number);
-            way.log.push(Arrival { number, took });
+            let latency = self.epoch.elapsed().saturating_sub(Duration::from_nanos(sent));
+            let direction = self.directions.entry((from.endpoint, to)).or_default();
+            direction.numbers.insert(number);
+            direction.log.push(Arrival { number, latency });
         }
     }
 
-    fn all_ways(&self) -> impl Iterator<Item = (Endpoint, Endpoint)> {
+    fn all_directions(&self) -> impl Iterator<Item = (Endpoint, Endpoint)> {
         let endpoints = || self.probes.iter().map(|probe| probe.endpoint);
         endpoints().flat_map(move |from| {
             endpoints()
@@ -330,14 +338,14 @@ impl ProbeRound<'_> {
         })
     }
 
-    fn wait_for_any(&self, patience: Duration) -> io::Result<()> {
+    fn wait_for_any(&self, max_wait: Duration) -> io::Result<()> {
         let mut fds: Vec<PollFd<'_>> = self
             .probes
             .iter()
             .map(|probe| PollFd::new(probe.socket.as_fd(), PollFlags::POLLIN))
             .collect();
         // Rounded up: a wait of less than a millisecond must not become a spin.
-        let timeout = PollTimeout::try_from(patience.as_millis() + 1).unwrap_or(PollTimeout::MAX);
+        let timeout = PollTimeout::try_from(max_wait.as_millis() + 1).unwrap_or(PollTimeout::MAX);
         match poll(&mut fds, timeout) {
             Ok(_) | Err(Errno::EINTR) => Ok(()),
             Err(errno) => Err(errno.into()),

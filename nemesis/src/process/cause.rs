@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_a_memory_error_do_not_name_a_corrupted_file() {
+    fn a_memory_error_is_not_classified_as_file_corruption() {
         check(
             Cause::Corruption,
             &[

@@ -5,7 +5,7 @@
 //! between the request and the response, both of which are timed on the harness's clock. Results are therefore bounds,
 //! not estimates.
 //!
-//! The same socket controls Byzantine mode ([`Candor`](super::Candor)).
+//! The same socket controls Byzantine mode ([`ByzantineStatus`](super::ByzantineStatus)).
 //!
 //! Other programs get a virtual clock ([`ClockControl::of_virtual`]), or a preloaded library that skews only the wall clock
 //! ([`ClockControl::preloaded`]).
@@ -27,12 +27,12 @@ use super::virtual_clock;
 /// Controls the clock of a node. Clones refer to the same clock.
 #[derive(Clone, Debug)]
 pub struct ClockControl {
-    means: Means,
+    mechanism: Mechanism,
     claimed: Arc<AtomicBool>,
 }
 
 #[derive(Clone, Debug)]
-enum Means {
+enum Mechanism {
     /// The node accepts commands on this socket.
     Socket(PathBuf),
     /// A preloaded library intercepts the program's clock calls.
@@ -78,11 +78,11 @@ pub struct ClockReading {
     /// The process whose clock it is, or 0 for a virtual clock.
     pub pid: u32,
     /// When the command was sent.
-    pub asked: Instant,
+    pub sent: Instant,
     /// When the response arrived.
-    pub answered: Instant,
+    pub received: Instant,
     /// The clock's time, in microseconds.
-    pub shown_us: u64,
+    pub time_us: u64,
 }
 
 /// An interval that contains the true value, in microseconds.
@@ -98,14 +98,14 @@ impl ClockReading {
     /// How much the clock has gained on the harness's since `earlier`, a reading of the same clock.
     #[must_use]
     pub fn gained_since(&self, earlier: &Self) -> Bounds {
-        let shown = self.shown_us as f64 - earlier.shown_us as f64;
-        let micros = |span: Duration| span.as_secs_f64() * 1e6;
-        let longest = self.answered.saturating_duration_since(earlier.asked);
-        let shortest = self.asked.saturating_duration_since(earlier.answered);
+        let elapsed_us = self.time_us as f64 - earlier.time_us as f64;
+        let micros = |duration: Duration| duration.as_secs_f64() * 1e6;
+        let longest = self.received.saturating_duration_since(earlier.sent);
+        let shortest = self.sent.saturating_duration_since(earlier.received);
         // Both readings are truncated to whole microseconds.
         Bounds {
-            least_us: shown - micros(longest) - 1.0,
-            most_us: shown - micros(shortest) + 1.0,
+            least_us: elapsed_us - micros(longest) - 1.0,
+            most_us: elapsed_us - micros(shortest) + 1.0,
         }
     }
 }
@@ -114,7 +114,7 @@ impl ClockControl {
     /// The clock of a node that accepts commands on this socket.
     #[must_use]
     pub fn at(socket: PathBuf) -> Self {
-        Self::by(Means::Socket(socket))
+        Self::with_mechanism(Mechanism::Socket(socket))
     }
 
     /// The wall clock of a program that preloads libfaketime from `library`. `file` is created to control it.
@@ -122,41 +122,43 @@ impl ClockControl {
     /// # Errors
     /// If the file cannot be written.
     pub fn preloaded(library: PathBuf, file: PathBuf) -> io::Result<Self> {
-        Ok(Self::by(Means::Preload(PreloadedClock::new(library, file)?)))
+        Ok(Self::with_mechanism(Mechanism::Preload(PreloadedClock::new(
+            library, file,
+        )?)))
     }
 
     /// The virtual clock of a node's network namespace.
     #[must_use]
     pub fn of_virtual(clock: splitbrain_clock::Clock) -> Self {
-        Self::by(Means::Virtual(Arc::new(clock)))
+        Self::with_mechanism(Mechanism::Virtual(Arc::new(clock)))
     }
 
     /// The virtual clock, if it is one.
     pub(crate) fn as_virtual(&self) -> Option<&splitbrain_clock::Clock> {
-        match &self.means {
-            Means::Virtual(clock) => Some(clock),
-            Means::Socket(_) | Means::Preload(_) => None,
+        match &self.mechanism {
+            Mechanism::Virtual(clock) => Some(clock),
+            Mechanism::Socket(_) | Mechanism::Preload(_) => None,
         }
     }
 
     pub(super) fn is_preloaded(&self) -> bool {
-        matches!(self.means, Means::Preload(_))
+        matches!(self.mechanism, Mechanism::Preload(_))
     }
 
-    fn by(means: Means) -> Self {
+    fn with_mechanism(mechanism: Mechanism) -> Self {
         let claimed = Arc::default();
-        Self { means, claimed }
+        Self { mechanism, claimed }
     }
 
     /// Whether the clock can go backward. Otherwise a backward step freezes it.
     #[must_use]
-    pub fn goes_back(&self) -> bool {
-        !matches!(self.means, Means::Socket(_))
+    pub fn can_go_backward(&self) -> bool {
+        !matches!(self.mechanism, Mechanism::Socket(_))
     }
 
     /// Makes the program that `command` starts use this clock.
     pub(super) fn prepare(&self, command: &mut Command) {
-        if let Means::Preload(clock) = &self.means {
+        if let Mechanism::Preload(clock) = &self.mechanism {
             clock.load_into(command);
         }
     }
@@ -164,12 +166,12 @@ impl ClockControl {
     /// Whether the clock keeps its skew when the node restarts. A bundled node keeps its clock in its own process.
     #[must_use]
     pub fn survives_restart(&self) -> bool {
-        !matches!(self.means, Means::Socket(_))
+        !matches!(self.mechanism, Mechanism::Socket(_))
     }
 
     /// Records the process that now uses this clock, or 0 while one is being started.
     pub(super) fn started(&self, pid: u32) {
-        if let Means::Preload(clock) = &self.means {
+        if let Mechanism::Preload(clock) = &self.mechanism {
             clock.started(pid);
         }
     }
@@ -185,69 +187,69 @@ impl ClockControl {
     /// later, for example when a paused process resumes.
     ///
     /// # Errors
-    /// If the node cannot be reached, does not respond within `patience`, or rejects the command.
-    pub fn order(&self, order: ClockOrder, patience: Duration) -> io::Result<ClockReading> {
-        let socket = match &self.means {
-            Means::Socket(socket) => socket,
-            Means::Preload(clock) => return clock.order(order),
-            Means::Virtual(clock) => return Ok(virtual_clock::order(clock, order)),
+    /// If the node cannot be reached, does not respond within `timeout`, or rejects the command.
+    pub fn order(&self, order: ClockOrder, timeout: Duration) -> io::Result<ClockReading> {
+        let socket = match &self.mechanism {
+            Mechanism::Socket(socket) => socket,
+            Mechanism::Preload(clock) => return clock.order(order),
+            Mechanism::Virtual(clock) => return Ok(virtual_clock::order(clock, order)),
         };
-        let Answered {
+        let Response {
             pid,
-            asked,
-            answered,
+            sent,
+            received,
             text,
-        } = say(socket, &order.to_string(), patience)?;
-        let shown_us = text
+        } = send_command(socket, &order.to_string(), timeout)?;
+        let time_us = text
             .parse()
-            .map_err(|_| makes_no_sense(&order.to_string(), &text))?;
+            .map_err(|_| unexpected_response(&order.to_string(), &text))?;
         Ok(ClockReading {
             pid,
-            asked,
-            answered,
-            shown_us,
+            sent,
+            received,
+            time_us,
         })
     }
 
     /// The node's control socket, if it has one.
     pub(super) fn socket(&self) -> Option<&Path> {
-        match &self.means {
-            Means::Socket(socket) => Some(socket),
-            Means::Preload(_) | Means::Virtual(_) => None,
+        match &self.mechanism {
+            Mechanism::Socket(socket) => Some(socket),
+            Mechanism::Preload(_) | Mechanism::Virtual(_) => None,
         }
     }
 }
 
 /// A node's response to a command.
-pub(super) struct Answered {
+pub(super) struct Response {
     pub(super) pid: u32,
-    asked: Instant,
-    answered: Instant,
+    sent: Instant,
+    received: Instant,
     pub(super) text: String,
 }
 
 /// Sends a command to a node's control socket.
-pub(super) fn say(socket: &Path, order: &str, patience: Duration) -> io::Result<Answered> {
+pub(super) fn send_command(socket: &Path, order: &str, timeout: Duration) -> io::Result<Response> {
     let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(patience))?;
-    stream.set_write_timeout(Some(patience))?;
+    stream.set_read_timeout(Some(timeout))?;
+    stream.set_write_timeout(Some(timeout))?;
     let pid = getsockopt(&stream, PeerCredentials)?.pid().unsigned_abs();
-    let asked = Instant::now();
+    let sent = Instant::now();
     stream.write_all(format!("{order}\n").as_bytes())?;
     let mut text = String::new();
     BufReader::new(stream).read_line(&mut text)?;
-    let answered = Instant::now();
+    let received = Instant::now();
     text.truncate(text.trim_end().len());
-    Ok(Answered {
+    Ok(Response {
         pid,
-        asked,
-        answered,
+        sent,
+        received,
         text,
     })
 }
 
-pub(super) fn makes_no_sense(order: &str, answer: &str) -> io::Error {
-    let problem = format!("unexpected response to `{order}`: `{answer}`");
+pub(super) fn unexpected_response(order: &str, response: &str) -> io::Error {
+    let problem = format!("unexpected response to `{order}`: `{response}`");
     io::Error::new(io::ErrorKind::InvalidData, problem)
 }
 
@@ -256,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_is_bent_by_one_at_a_time() {
+    fn a_clock_has_one_claim_at_a_time() {
         let control = ClockControl::at("clock".into());
         let claim = control.claim().unwrap();
         assert!(control.clone().claim().is_none());
@@ -265,13 +267,13 @@ mod tests {
     }
 
     #[test]
-    fn what_a_clock_has_gained_is_bounded_by_when_it_can_have_been_read() {
+    fn the_gain_of_a_clock_is_bounded_by_the_request_and_response_times() {
         let origin = Instant::now();
-        let reading = |asked_ms, answered_ms, shown_us| ClockReading {
+        let reading = |sent_ms, received_ms, time_us| ClockReading {
             pid: 1,
-            asked: origin + Duration::from_millis(asked_ms),
-            answered: origin + Duration::from_millis(answered_ms),
-            shown_us,
+            sent: origin + Duration::from_millis(sent_ms),
+            received: origin + Duration::from_millis(received_ms),
+            time_us,
         };
         let gained = reading(100, 103, 600_000).gained_since(&reading(0, 2, 0));
         assert!((gained.least_us - (600_000.0 - 103_000.0 - 1.0)).abs() < 0.01);

@@ -24,9 +24,9 @@ use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use splitbrain_clock::real;
 
-use super::death::how_it_ended;
 use super::group::{Group, network_of};
 use super::threads;
+use super::unexpected_exit::how_it_ended;
 
 /// Signals that report a program error.
 const PROGRAM_ERRORS: [i32; 7] = [
@@ -241,13 +241,13 @@ impl Descendants {
             .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
             .collect();
         // The harness's own tools also run in the node's network namespace, but in the harness's process group.
-        let ours = getpgrp().as_raw().cast_unsigned();
+        let own_group = getpgrp().as_raw().cast_unsigned();
         for pid in pids.difference(&self.scanned).filter(|pid| **pid != group.first) {
             let Ok(stat) = threads::stat(*pid) else { continue };
             let (parent, process_group) = (stat.ppid.cast_unsigned(), stat.pgrp.cast_unsigned());
             let belongs = process_group == group.first
                 || parent == group.first
-                || process_group != ours && network_of(*pid) == Some(group.namespace);
+                || process_group != own_group && network_of(*pid) == Some(group.namespace);
             let pidfd = Pid::from_raw(pid.cast_signed())
                 .filter(|_| belongs)
                 .and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());

@@ -59,9 +59,9 @@ pub struct SupervisedExit {
 
 impl SupervisedExit {
     /// Whether the restart policy may account for it.
-    pub(super) fn is_restartable(&self, death: &Death) -> bool {
+    pub(super) fn is_restartable(&self, exit: &Death) -> bool {
         self.status.code().is_some()
-            && (self.is_failed_start || !death.message(&death.last_lines).is_crash_report)
+            && (self.is_failed_start || !exit.message(&exit.last_lines).is_crash_report)
     }
 
     /// Appends it to the file.
@@ -114,13 +114,13 @@ pub(super) struct Explanation {
 
 impl Explanation {
     /// Of an undeclared exit, given the FUSE disk and the data directory of its node.
-    pub(super) fn of(death: &Death, disk: Option<&Disk>, data: Option<&DataDirectory>) -> Self {
+    pub(super) fn of(exit: &Death, disk: Option<&Disk>, data: Option<&DataDirectory>) -> Self {
         let is_corrupted = data.is_some_and(DataDirectory::is_corrupted);
-        let names_error = death.is_for_want_of_memory()
-            || is_corrupted && Cause::Corruption.is_named_by(&death.message(&death.last_lines));
+        let names_error = exit.is_out_of_memory()
+            || is_corrupted && Cause::Corruption.is_named_by(&exit.message(&exit.last_lines));
         let of_fault = names_error
             .then_some(ExitClass::Injected)
-            .or_else(|| disk?.classify(death))
+            .or_else(|| disk?.classify(exit))
             // A server without checksums, such as etcd's bbolt, can fail in any way once it has read a corrupted file.
             .or(is_corrupted.then_some(ExitClass::Unexplained));
         Self {
@@ -159,28 +159,28 @@ impl Exits {
     }
 
     /// Whether a pattern matches a line of the message, or the description of the status.
-    fn declares(&self, death: &Death) -> bool {
-        let (message, ending) = (death.message(&death.last_lines), death.ending());
+    fn declares(&self, exit: &Death) -> bool {
+        let (message, ending) = (exit.message(&exit.last_lines), exit.ending());
         // A server may log a declared condition, and then crash while it handles it.
         let lines = message
             .lines
             .into_iter()
-            .filter(|_| !is_program_error(death.status));
+            .filter(|_| !is_program_error(exit.status));
         let mut lines = lines.chain([ending.as_str()]);
         lines.any(|line| self.declared.iter().any(|pattern| pattern.is_match(line)))
     }
 
-    pub(super) fn record(&mut self, death: &Death, class: ExitClass) {
-        let words = |death: &Death| {
-            let reason = reason_for_exit(&death.last_lines).unwrap_or_default();
-            (death.status, reason.replace(|c: char| c.is_ascii_digit(), ""))
+    pub(super) fn record(&mut self, exit: &Death, class: ExitClass) {
+        let words = |exit: &Death| {
+            let reason = reason_for_exit(&exit.last_lines).unwrap_or_default();
+            (exit.status, reason.replace(|c: char| c.is_ascii_digit(), ""))
         };
         let is_full = self.recorded.len() >= DISTINCT_MAX;
         let mut earlier = self.recorded.iter_mut();
-        match earlier.rfind(|it| it.class == class && (is_full || words(&it.death) == words(death))) {
+        match earlier.rfind(|it| it.class == class && (is_full || words(&it.death) == words(exit))) {
             Some(same) => same.count += 1,
             None => self.recorded.push(RecordedExit {
-                death: death.clone(),
+                death: exit.clone(),
                 class,
                 count: 1,
             }),
@@ -204,12 +204,12 @@ impl NodeProcess {
     }
 
     /// Determines what accounts for an exit, and stores the result.
-    pub(super) fn explain(&mut self, death: &Death) -> Explanation {
+    pub(super) fn explain(&mut self, exit: &Death) -> Explanation {
         let explanation = Explanation {
-            is_declared: self.exits.declares(death),
-            ..Explanation::of(death, self.disk.as_ref(), self.data.as_ref())
+            is_declared: self.exits.declares(exit),
+            ..Explanation::of(exit, self.disk.as_ref(), self.data.as_ref())
         };
-        self.exits.explanations.insert(death.pid, explanation);
+        self.exits.explanations.insert(exit.pid, explanation);
         explanation
     }
 }
@@ -219,7 +219,7 @@ mod tests {
     use super::*;
     use crate::node::Node;
 
-    fn death(code: i32, output: &str) -> Death {
+    fn unexpected_exit(code: i32, output: &str) -> Death {
         Death {
             node: Node(1),
             pid: 7,
@@ -238,18 +238,24 @@ mod tests {
                 .into(),
             ..Exits::default()
         };
-        assert!(exits.declares(&death(1, "lost the quorum\nbye")));
-        assert!(exits.declares(&death(2, "panic: lost the quorum")));
-        assert!(exits.declares(&death(9, "")) && !exits.declares(&death(139, "lost the quorum")));
-        assert!(!exits.declares(&death(2, "lost the quorum\npanic: nil map")));
+        assert!(exits.declares(&unexpected_exit(1, "lost the quorum\nbye")));
+        assert!(exits.declares(&unexpected_exit(2, "panic: lost the quorum")));
+        assert!(
+            exits.declares(&unexpected_exit(9, ""))
+                && !exits.declares(&unexpected_exit(139, "lost the quorum"))
+        );
+        assert!(!exits.declares(&unexpected_exit(2, "lost the quorum\npanic: nil map")));
     }
 
     #[test]
     fn a_crash_loop_is_counted_in_bounded_memory() {
         let mut exits = Exits::default();
         for length in 0..100 {
-            exits.record(&death(1, &format!("term {length}")), ExitClass::Declared);
-            exits.record(&death(1, &"x".repeat(length)), ExitClass::Unexplained);
+            exits.record(
+                &unexpected_exit(1, &format!("term {length}")),
+                ExitClass::Declared,
+            );
+            exits.record(&unexpected_exit(1, &"x".repeat(length)), ExitClass::Unexplained);
         }
         assert_eq!(
             (exits.recorded.len(), exits.recorded[0].count),

@@ -52,9 +52,9 @@ impl Group {
     pub(super) fn others(self) -> io::Result<Vec<u32>> {
         let all = all_processes()?;
         // The tools that the harness starts in the namespace of a node stay in its own group.
-        let ours = getpgrp().as_raw().cast_unsigned();
+        let own_group = getpgrp().as_raw().cast_unsigned();
         let is_inside = |pid: u32, of: &Relations| {
-            !of.has_ended && of.group != ours && network_of(pid) == Some(self.namespace)
+            !of.has_ended && of.group != own_group && network_of(pid) == Some(self.namespace)
         };
         let found = belonging(self.first, &all, is_inside);
         // The node may have restarted meanwhile, and its namespace would then hold the next incarnation.
@@ -73,7 +73,7 @@ impl Group {
             Ok(()) | Err(Errno::ESRCH) => Ok(()),
             Err(errno) => Err(io::Error::from(errno)),
         };
-        let (mut found, mut told) = (self.others()?, BTreeSet::new());
+        let (mut found, mut signaled) = (self.others()?, BTreeSet::new());
         sent(killpg(group, signal))?;
         loop {
             for pid in found {
@@ -81,14 +81,14 @@ impl Group {
                 if getpgid(Some(process)).is_ok_and(|own| own != group) {
                     sent(kill(process, signal))?;
                 }
-                told.insert(pid);
+                signaled.insert(pid);
             }
             found = match signal {
                 // A child may have started before its parent stopped.
                 Signal::SIGSTOP => self.others()?,
                 _ => return Ok(()),
             };
-            found.retain(|pid| !told.contains(pid));
+            found.retain(|pid| !signaled.contains(pid));
             if found.is_empty() {
                 return Ok(());
             }
@@ -130,9 +130,9 @@ impl Group {
             .collect())
     }
 
-    /// Kills all but the first process, and waits until they have ended. Returns whether they have, within `patience`.
-    pub(super) fn end_others(self, patience: Duration) -> io::Result<bool> {
-        let deadline = Instant::now() + patience;
+    /// Kills all but the first process, and waits until they have ended. Returns whether they have, within `timeout`.
+    pub(super) fn end_others(self, timeout: Duration) -> io::Result<bool> {
+        let deadline = Instant::now() + timeout;
         while !self.others()?.is_empty() {
             if Instant::now() >= deadline {
                 return Ok(false);
@@ -190,8 +190,8 @@ fn belonging(
         }
         found.extend(more);
     }
-    let lives = |pid: &u32| *pid != first && all.get(pid).is_some_and(|of| !of.has_ended);
-    found.into_iter().filter(lives).collect()
+    let is_alive = |pid: &u32| *pid != first && all.get(pid).is_some_and(|of| !of.has_ended);
+    found.into_iter().filter(is_alive).collect()
 }
 
 #[cfg(test)]
@@ -209,14 +209,14 @@ mod tests {
     }
 
     #[test]
-    fn a_process_tells_its_network() {
+    fn the_network_namespace_of_a_process_is_known() {
         let own = fs::metadata("/proc/self/ns/net").unwrap().ino();
         assert_eq!(network_of(std::process::id()), Some(own));
         assert_eq!(network_of(u32::MAX), None);
     }
 
     #[test]
-    fn who_descends_from_a_node_belongs_to_it_in_whatever_group() {
+    fn descendants_belong_to_a_node_in_any_process_group() {
         let of = |parent, group, has_ended| Relations {
             parent,
             group,

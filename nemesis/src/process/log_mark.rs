@@ -49,8 +49,9 @@ fn length(file: &Path) -> u64 {
 
 /// Whether `file` is one of the logs that `pattern` names.
 pub(crate) fn matches_log(pattern: &Path, file: &Path) -> bool {
-    let [wanted, name] = [pattern, file].map(|path| path.file_name().unwrap_or_default().to_string_lossy());
-    pattern == file || pattern.parent() == file.parent() && matches_path(&wanted, &name)
+    let [name_pattern, name] =
+        [pattern, file].map(|path| path.file_name().unwrap_or_default().to_string_lossy());
+    pattern == file || pattern.parent() == file.parent() && matches_path(&name_pattern, &name)
 }
 
 fn expand(pattern: &Path) -> Vec<PathBuf> {

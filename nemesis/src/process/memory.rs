@@ -17,7 +17,7 @@ use procfs::FromRead as _;
 use procfs::process::{LimitValue, Limits, Status};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
-use super::{BEGINNING_MAX, LogMark, NodeProcess, ProcessError, SIGNAL_POLL, SIGNAL_TIMEOUT, State, threads};
+use super::{LogMark, NodeProcess, ProcessError, SIGNAL_POLL, SIGNAL_TIMEOUT, STARTUP_MAX, State, threads};
 
 /// The limit during the fault, in bytes, which is less than any process has mapped.
 const NOTHING: u64 = 4096;
@@ -166,7 +166,7 @@ impl NodeProcess {
     /// # Errors
     /// If it is not running, has crashed, or a system call fails.
     pub fn deny_memory(&mut self) -> Result<u32, ProcessError> {
-        let loaded = self.wait_until_begun()?;
+        let loaded = self.wait_until_started()?;
         let pid = self.memory()?.pid;
         let mark = LogMark::new(self.all_logs(), self.disk.as_ref());
         let previous = std::mem::replace(&mut self.logs_at_last_denial, mark.clone());
@@ -235,7 +235,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// If it is not running, has crashed, or a system call fails.
-    pub fn give_back_memory(&mut self) -> Result<(), ProcessError> {
+    pub fn restore_memory(&mut self) -> Result<(), ProcessError> {
         let deadline = Instant::now() + SIGNAL_TIMEOUT;
         loop {
             let limits = self.limits()?;
@@ -304,24 +304,24 @@ impl NodeProcess {
     /// Waits until all its processes have finished loading. glibc's dynamic linker crashes silently if it cannot
     /// allocate memory. Unlike a program, it never sleeps, so a sleeping process has finished loading.
     /// Returns the processes that have, which excludes any that a script has started just now.
-    fn wait_until_begun(&mut self) -> Result<BTreeSet<u32>, ProcessError> {
+    fn wait_until_started(&mut self) -> Result<BTreeSet<u32>, ProcessError> {
         let looked = Instant::now();
         let mut oldest: Option<Vec<u32>> = None;
-        let mut begun = BTreeSet::new();
+        let mut started = BTreeSet::new();
         loop {
             let first = self.pid()?;
             let others = self.group(first).others();
             let mut all = others.map_err(|source| self.io("listing the processes", source))?;
             // Only the first process has a known start time.
-            if matches!(&self.state, State::Up { since, .. } if since.elapsed() < BEGINNING_MAX) {
+            if matches!(&self.state, State::Up { since, .. } if since.elapsed() < STARTUP_MAX) {
                 all.push(first);
             }
             let present_at_first = oldest.get_or_insert_with(|| all.clone());
-            begun.extend(all.iter().copied().filter(|pid| threads::is_waiting(*pid)));
-            if all.iter().all(|pid| begun.contains(pid)) || looked.elapsed() >= BEGINNING_MAX {
+            started.extend(all.iter().copied().filter(|pid| threads::is_waiting(*pid)));
+            if all.iter().all(|pid| started.contains(pid)) || looked.elapsed() >= STARTUP_MAX {
                 // A busy process may never sleep.
-                begun.extend(present_at_first.iter().copied().chain([first]));
-                return Ok(begun);
+                started.extend(present_at_first.iter().copied().chain([first]));
+                return Ok(started);
             }
             thread::sleep(SIGNAL_POLL);
         }
@@ -333,7 +333,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_has_memory_and_may_have_more() {
+    fn this_process_has_memory_below_its_limit() {
         let limit = Limit::of(std::process::id()).unwrap();
         assert!(limit.mapped > 0);
         assert!(!limit.is_denied());
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_is_not_there_has_none() {
+    fn a_missing_process_has_no_memory_statistics() {
         assert!(Limit::of(u32::MAX).is_err());
     }
 

@@ -4,10 +4,9 @@
 //! A process is never signalled after it has been reaped, and it is reaped only here, under the same lock. Its ID
 //! therefore cannot have been reused.
 
-mod candor;
+mod byzantine;
 mod cause;
 mod clock;
-mod death;
 mod descendants;
 mod exits;
 mod group;
@@ -23,6 +22,7 @@ mod reap;
 mod signals;
 mod threads;
 mod throttle;
+mod unexpected_exit;
 mod versions;
 mod virtual_clock;
 
@@ -33,10 +33,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-pub use candor::Candor;
+pub use byzantine::ByzantineStatus;
 pub(crate) use cause::Cause;
 pub use clock::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading};
-pub use death::{Death, how_it_ended, reported_signal};
 pub use descendants::Exited;
 pub use exits::{ExitClass, RecordedExit, SupervisedExit};
 pub(crate) use log_mark::{LogMark, matches_log};
@@ -48,6 +47,7 @@ pub use nodes::{NodeProcesses, Nodes};
 pub use preload::find_faketime;
 pub use threads::cpu_ticks;
 pub use throttle::{Throttle, Throttled};
+pub use unexpected_exit::{Death, how_it_ended, reported_signal};
 
 use crate::data::DataDirectory;
 use crate::disk::Disk;
@@ -65,7 +65,7 @@ pub const CORRUPTED: &str = "SPLITBRAIN_CORRUPTED";
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
 const SIGNAL_POLL: Duration = Duration::from_micros(200);
 /// The time after which a program has certainly finished loading.
-const BEGINNING_MAX: Duration = Duration::from_millis(500);
+const STARTUP_MAX: Duration = Duration::from_millis(500);
 
 /// Why an operation on a node's process failed.
 #[derive(Debug, thiserror::Error)]
@@ -400,7 +400,7 @@ impl NodeProcess {
             State::Up {
                 child, paused: true, ..
             } => NodeState::Paused { pid: child.id() },
-            State::Died(death) => NodeState::Died(death.clone()),
+            State::Died(exit) => NodeState::Died(exit.clone()),
         })
     }
 
@@ -413,7 +413,7 @@ impl NodeProcess {
         match &self.state {
             State::Up { child, .. } => Ok(child.id()),
             State::Down => Err(ProcessError::NotRunning(self.node)),
-            State::Died(death) => Err(ProcessError::Died(Box::new(death.clone()))),
+            State::Died(exit) => Err(ProcessError::Died(Box::new(exit.clone()))),
         }
     }
 

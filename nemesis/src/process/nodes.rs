@@ -40,8 +40,8 @@ pub trait Nodes: Sync {
     /// Sends SIGTERM to a node.
     ///
     /// # Errors
-    /// See [`NodeProcess::ask_to_end`].
-    fn ask_to_end(&self, node: Node) -> Result<u32, ProcessError>;
+    /// See [`NodeProcess::terminate`].
+    fn terminate(&self, node: Node) -> Result<u32, ProcessError>;
     /// Limits a node to a fifth of the CPU time.
     ///
     /// # Errors
@@ -67,8 +67,8 @@ pub trait Nodes: Sync {
     /// Restores a node's memory limits.
     ///
     /// # Errors
-    /// See [`NodeProcess::give_back_memory`].
-    fn give_back_memory(&self, node: Node) -> Result<(), ProcessError>;
+    /// See [`NodeProcess::restore_memory`].
+    fn restore_memory(&self, node: Node) -> Result<(), ProcessError>;
     /// Stops all threads of a node.
     ///
     /// # Errors
@@ -100,9 +100,9 @@ pub trait Nodes: Sync {
     }
 
     /// Whether an exit is declared, or a fault may account for it. The node is then restarted, if possible.
-    fn is_excused(&self, death: &Death) -> bool {
-        let (disk, data) = (self.disk(death.node), self.data(death.node));
-        Explanation::of(death, disk.as_ref(), data.as_ref())
+    fn is_exit_explained(&self, exit: &Death) -> bool {
+        let (disk, data) = (self.disk(exit.node), self.data(exit.node));
+        Explanation::of(exit, disk.as_ref(), data.as_ref())
             .class()
             .is_some()
     }
@@ -201,11 +201,11 @@ impl NodeProcesses {
         for node in self.nodes() {
             match self.kill(node) {
                 Ok(_) | Err(ProcessError::NotRunning(_)) => {}
-                Err(ProcessError::Died(death)) => deaths.push(*death),
+                Err(ProcessError::Died(exit)) => deaths.push(*exit),
                 Err(error) => killed = killed.and(Err(error)),
             }
         }
-        deaths.retain(|death| !self.is_expected(death));
+        deaths.retain(|exit| !self.is_expected(exit));
         (deaths, killed)
     }
 
@@ -216,24 +216,22 @@ impl NodeProcesses {
     pub fn deaths(&self) -> Result<Vec<Death>, ProcessError> {
         let mut deaths = Vec::new();
         for node in self.nodes() {
-            if let NodeState::Died(death) = self.state(node)? {
-                deaths.push(death);
+            if let NodeState::Died(exit) = self.state(node)? {
+                deaths.push(exit);
             }
         }
-        deaths.retain(|death| !self.is_expected(death));
+        deaths.retain(|exit| !self.is_expected(exit));
         Ok(deaths)
     }
 
     /// Whether a node may remain down after this exit. After a disk or memory fault, it must have been restarted.
-    fn is_expected(&self, death: &Death) -> bool {
-        let explanation = self.explanation(death);
+    fn is_expected(&self, exit: &Death) -> bool {
+        let explanation = self.explanation(exit);
         explanation.is_corrupted || explanation.is_declared
     }
 
-    fn explanation(&self, death: &Death) -> Explanation {
-        let stored = self.with(death.node, |it| {
-            Ok(it.exits.explanations.get(&death.pid).copied())
-        });
+    fn explanation(&self, exit: &Death) -> Explanation {
+        let stored = self.with(exit.node, |it| Ok(it.exits.explanations.get(&exit.pid).copied()));
         stored.ok().flatten().unwrap_or_default()
     }
 
@@ -329,8 +327,8 @@ impl Nodes for NodeProcesses {
         self.with(node, NodeProcess::cut_power)
     }
 
-    fn ask_to_end(&self, node: Node) -> Result<u32, ProcessError> {
-        self.with(node, NodeProcess::ask_to_end)
+    fn terminate(&self, node: Node) -> Result<u32, ProcessError> {
+        self.with(node, NodeProcess::terminate)
     }
 
     fn throttle(&self, node: Node) -> Result<Throttle, ProcessError> {
@@ -349,8 +347,8 @@ impl Nodes for NodeProcesses {
         self.with(node, NodeProcess::limit_new_programs)
     }
 
-    fn give_back_memory(&self, node: Node) -> Result<(), ProcessError> {
-        self.with(node, NodeProcess::give_back_memory)
+    fn restore_memory(&self, node: Node) -> Result<(), ProcessError> {
+        self.with(node, NodeProcess::restore_memory)
     }
 
     fn pause(&self, node: Node) -> Result<ThreadStates, ProcessError> {
@@ -371,8 +369,8 @@ impl Nodes for NodeProcesses {
             .flatten()
     }
 
-    fn is_excused(&self, death: &Death) -> bool {
-        self.explanation(death).class().is_some()
+    fn is_exit_explained(&self, exit: &Death) -> bool {
+        self.explanation(exit).class().is_some()
     }
 
     fn ignores_libfaketime(&self, node: Node) -> bool {

@@ -20,7 +20,7 @@ use super::clock::{ClockOrder, ClockReading};
 /// The file name of the library's thread-safe variant.
 const LIBRARY: &str = "libfaketimeMT.so.1";
 /// The directories where distributions install it.
-const FOLDERS: [&str; 5] = [
+const DIRECTORIES: [&str; 5] = [
     "/usr/lib/x86_64-linux-gnu/faketime",
     "/usr/lib/aarch64-linux-gnu/faketime",
     "/usr/lib64/faketime",
@@ -30,14 +30,16 @@ const FOLDERS: [&str; 5] = [
 /// The update interval of a drifting clock. Each step is less than a millisecond.
 const DRIFT_STEP: Duration = Duration::from_millis(10);
 /// A reading with at most this round-trip time is precise enough. It takes two milliseconds on an idle machine.
-const SHARP: Duration = Duration::from_millis(5);
+const UNCERTAINTY_MAX: Duration = Duration::from_millis(5);
 /// The maximum number of attempts to get such a reading.
 const READINGS_MAX: usize = 4;
 
 /// The path of libfaketime, if it is installed.
 #[must_use]
 pub fn find_faketime() -> Option<PathBuf> {
-    let candidates = FOLDERS.iter().map(|folder| Path::new(folder).join(LIBRARY));
+    let candidates = DIRECTORIES
+        .iter()
+        .map(|directory| Path::new(directory).join(LIBRARY));
     candidates.into_iter().find(|path| path.is_file())
 }
 
@@ -71,23 +73,23 @@ pub(super) struct PreloadedClock {
     file: PathBuf,
     /// The current process.
     pid: AtomicU32,
-    bend: Mutex<Bend>,
+    skew: Mutex<Skew>,
 }
 
 /// The skew of a clock.
 #[derive(Clone, Copy, Debug)]
-struct Bend {
+struct Skew {
     since: Instant,
     /// Its offset at `since`.
-    gained_us: f64,
+    offset_us: f64,
     /// Its rate since then.
     rate: f64,
 }
 
-impl Bend {
-    fn gained_us(&self, now: Instant) -> f64 {
-        let passed_us = now.saturating_duration_since(self.since).as_secs_f64() * 1e6;
-        self.gained_us + (self.rate - 1.0) * passed_us
+impl Skew {
+    fn offset_us(&self, now: Instant) -> f64 {
+        let elapsed_us = now.saturating_duration_since(self.since).as_secs_f64() * 1e6;
+        self.offset_us + (self.rate - 1.0) * elapsed_us
     }
 }
 
@@ -98,9 +100,9 @@ impl PreloadedClock {
             library,
             file,
             pid: AtomicU32::new(0),
-            bend: Mutex::new(Bend {
+            skew: Mutex::new(Skew {
                 since: Instant::now(),
-                gained_us: 0.0,
+                offset_us: 0.0,
                 rate: 1.0,
             }),
         };
@@ -127,12 +129,12 @@ impl PreloadedClock {
     }
 
     pub(super) fn order(self: &Arc<Self>, order: ClockOrder) -> io::Result<ClockReading> {
-        let asked = Instant::now();
+        let sent = Instant::now();
         match order {
             ClockOrder::Show => return self.read(),
-            ClockOrder::Jump(micros) => self.bend(|bend| bend.gained_us += micros as f64)?,
+            ClockOrder::Jump(micros) => self.change_skew(|skew| skew.offset_us += micros as f64)?,
             ClockOrder::Rate(rate) => {
-                let drifted = self.bend(|bend| std::mem::replace(&mut bend.rate, rate) != 1.0)?;
+                let drifted = self.change_skew(|skew| std::mem::replace(&mut skew.rate, rate) != 1.0)?;
                 if rate != 1.0 && !drifted {
                     let clock = Arc::downgrade(self);
                     let drift = thread::Builder::new().name("drift".to_owned());
@@ -141,26 +143,23 @@ impl PreloadedClock {
             }
         }
         // The command was executed before the reading began.
-        Ok(ClockReading {
-            asked,
-            ..self.read()?
-        })
+        Ok(ClockReading { sent, ..self.read()? })
     }
 
     /// Changes the skew from now on.
-    fn bend<T>(&self, change: impl FnOnce(&mut Bend) -> T) -> io::Result<T> {
-        let mut bend = self.bend.lock().unwrap_or_else(PoisonError::into_inner);
+    fn change_skew<T>(&self, change: impl FnOnce(&mut Skew) -> T) -> io::Result<T> {
+        let mut skew = self.skew.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
-        (bend.gained_us, bend.since) = (bend.gained_us(now), now);
-        let changed = change(&mut bend);
-        self.write(bend.gained_us)?;
+        (skew.offset_us, skew.since) = (skew.offset_us(now), now);
+        let changed = change(&mut skew);
+        self.write(skew.offset_us)?;
         Ok(changed)
     }
 
     /// Replaces the offset file atomically, because the program can read it at any time.
-    fn write(&self, gained_us: f64) -> io::Result<()> {
+    fn write(&self, offset_us: f64) -> io::Result<()> {
         let next = self.file.with_extension("next");
-        fs::write(&next, format!("{:+.6}", gained_us / 1e6))?;
+        fs::write(&next, format!("{:+.6}", offset_us / 1e6))?;
         fs::rename(next, &self.file)
     }
 
@@ -172,55 +171,55 @@ impl PreloadedClock {
         if !libraries.contains(LIBRARY) {
             return Err(io::Error::other("the program has not loaded libfaketime"));
         }
-        let mut sharpest = self.ask(pid)?;
+        let mut best = self.read_once(pid)?;
         for _ in 1..READINGS_MAX {
-            if blur(&sharpest) <= SHARP {
+            if uncertainty(&best) <= UNCERTAINTY_MAX {
                 break;
             }
-            let reading = self.ask(pid)?;
-            if blur(&reading) < blur(&sharpest) {
-                sharpest = reading;
+            let reading = self.read_once(pid)?;
+            if uncertainty(&reading) < uncertainty(&best) {
+                best = reading;
             }
         }
         // If the node has restarted, the reading may be of the next process's clock.
         match self.pid.load(Ordering::Relaxed) == pid {
-            true => Ok(sharpest),
+            true => Ok(best),
             false => Err(io::Error::other(
                 "the program restarted while its clock was being read",
             )),
         }
     }
 
-    fn ask(&self, pid: u32) -> io::Result<ClockReading> {
-        let mut teller = Command::new("date");
-        teller.arg("+%s%N").stdin(Stdio::null());
-        self.load_into(&mut teller);
-        let asked = Instant::now();
-        let told = teller.output()?;
-        let answered = Instant::now();
-        let text = str::from_utf8(&told.stdout).unwrap_or_default().trim();
-        let shown_ns: u64 = text
+    fn read_once(&self, pid: u32) -> io::Result<ClockReading> {
+        let mut date = Command::new("date");
+        date.arg("+%s%N").stdin(Stdio::null());
+        self.load_into(&mut date);
+        let sent = Instant::now();
+        let output = date.output()?;
+        let received = Instant::now();
+        let text = str::from_utf8(&output.stdout).unwrap_or_default().trim();
+        let time_ns: u64 = text
             .parse()
             .map_err(|_| io::Error::other(format!("date printed {text:?}, expected nanoseconds")))?;
         Ok(ClockReading {
             pid,
-            asked,
-            answered,
-            shown_us: shown_ns / 1000,
+            sent,
+            received,
+            time_us: time_ns / 1000,
         })
     }
 }
 
 /// The uncertainty of a reading's time.
-fn blur(reading: &ClockReading) -> Duration {
-    reading.answered.saturating_duration_since(reading.asked)
+fn uncertainty(reading: &ClockReading) -> Duration {
+    reading.received.saturating_duration_since(reading.sent)
 }
 
 /// Updates the offset of a drifting clock periodically, until its rate is correct or it is dropped.
 fn keep_drifting(clock: &Weak<PreloadedClock>) {
     while let Some(clock) = clock.upgrade() {
         // The next step makes up for a failed write. The readings show if all failed.
-        if let Ok(true) = clock.bend(|bend| bend.rate == 1.0) {
+        if let Ok(true) = clock.change_skew(|skew| skew.rate == 1.0) {
             return;
         }
         drop(clock);
@@ -235,20 +234,20 @@ mod tests {
     use super::*;
 
     /// The offset of a running program's clock from the real time, in seconds.
-    fn wrong_by(lines: &mut impl Iterator<Item = io::Result<String>>) -> f64 {
-        let shown: f64 = lines.next().unwrap().unwrap().parse().unwrap();
-        let right = std::time::SystemTime::now()
+    fn offset_seconds(lines: &mut impl Iterator<Item = io::Result<String>>) -> f64 {
+        let time_ns: f64 = lines.next().unwrap().unwrap().parse().unwrap();
+        let real_time = std::time::SystemTime::now()
             .duration_since(std::time::UNIX_EPOCH)
             .unwrap();
-        shown / 1e9 - right.as_secs_f64()
+        time_ns / 1e9 - real_time.as_secs_f64()
     }
 
     #[test]
     #[ignore = "needs libfaketime; run make test-systems"]
-    fn a_program_shows_the_time_that_it_is_told() {
+    fn a_program_reads_the_skewed_time() {
         let library = find_faketime().expect("libfaketime is not installed; run make test-systems");
-        let folder = tempfile::tempdir().unwrap();
-        let clock = PreloadedClock::new(library, folder.path().join("clock")).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let clock = PreloadedClock::new(library, directory.path().join("clock")).unwrap();
         let mut command = Command::new("sh");
         command
             .args(["-c", "while sleep 0.02; do date +%s%N; done"])
@@ -256,7 +255,7 @@ mod tests {
         clock.load_into(&mut command);
         let mut child = command.spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        assert!(wrong_by(&mut lines).abs() < 600.0);
+        assert!(offset_seconds(&mut lines).abs() < 600.0);
         clock.started(child.id());
         let before = clock.order(ClockOrder::Show).unwrap();
         let ahead = clock
@@ -265,9 +264,9 @@ mod tests {
             .gained_since(&before);
         assert!(ahead.least_us <= 3.6e9 && ahead.most_us >= 3.6e9, "{ahead:?}");
         // Earlier output is still in the pipe.
-        assert!((0..1000).any(|_| wrong_by(&mut lines) > 3000.0));
+        assert!((0..1000).any(|_| offset_seconds(&mut lines) > 3000.0));
         clock.order(ClockOrder::Jump(-3_600_000_000)).unwrap();
-        assert!((0..1000).any(|_| wrong_by(&mut lines) < 600.0));
+        assert!((0..1000).any(|_| offset_seconds(&mut lines) < 600.0));
         child.kill().unwrap();
         child.wait().unwrap();
         // A killed program leaves these files behind. In a run, they are removed with the sandbox.
@@ -278,8 +277,8 @@ mod tests {
 
     #[test]
     fn the_clock_is_kept_and_can_be_changed_between_two_processes() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("clock");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("clock");
         let clock = PreloadedClock::new("/nowhere".into(), file.clone()).unwrap();
         // There is no process to read the clock from, but the commands still take effect.
         clock.order(ClockOrder::Jump(-500_000)).unwrap_err();
@@ -295,9 +294,9 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_has_not_loaded_the_library_has_no_such_clock() {
-        let folder = tempfile::tempdir().unwrap();
-        let clock = PreloadedClock::new("/nowhere".into(), folder.path().join("clock")).unwrap();
+    fn reading_the_clock_fails_if_the_library_is_not_loaded() {
+        let directory = tempfile::tempdir().unwrap();
+        let clock = PreloadedClock::new("/nowhere".into(), directory.path().join("clock")).unwrap();
         clock.started(std::process::id());
         let error = clock.order(ClockOrder::Show).unwrap_err();
         assert_eq!(error.to_string(), "the program has not loaded libfaketime");

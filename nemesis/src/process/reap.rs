@@ -34,7 +34,7 @@ impl NodeProcess {
         }) = others.and_then(|others| others.crashed(group))
         {
             self.kill_rest(group)?;
-            self.record_death(pid, Some(name), status);
+            self.record_unexpected_exit(pid, Some(name), status);
             return Ok(());
         }
         let is_over = || {
@@ -45,9 +45,9 @@ impl NodeProcess {
                 })
         };
         let is_over = is_over().map_err(|source| self.io("watching the process group", source))?;
-        if let Some(death) = self.supervised_crash()? {
+        if let Some(unexpected) = self.supervised_crash()? {
             self.kill_rest(group)?;
-            self.state = State::Died(death);
+            self.state = State::Died(unexpected);
             return Ok(());
         }
         if !is_over {
@@ -64,7 +64,7 @@ impl NodeProcess {
                 Ok(())
             }
             Ok(Some(status)) => {
-                self.record_death(pid, program, status);
+                self.record_unexpected_exit(pid, program, status);
                 Ok(())
             }
             Err(source) => Err(self.io("waiting for the exit", source)),
@@ -89,12 +89,12 @@ impl NodeProcess {
                 return Ok(None);
             };
             let last_lines = self.output.last_lines_between(&self.logs, exit.output);
-            let death = self.death(exit.pid, Some(exit.name.clone()), exit.status, last_lines);
-            let of_policy = exit.is_restartable(&death).then_some(ExitClass::Unexplained);
-            let Some(class) = self.explain(&death).class().or(of_policy) else {
-                return Ok(Some(death));
+            let unexpected = self.unexpected_exit(exit.pid, Some(exit.name.clone()), exit.status, last_lines);
+            let of_policy = exit.is_restartable(&unexpected).then_some(ExitClass::Unexplained);
+            let Some(class) = self.explain(&unexpected).class().or(of_policy) else {
+                return Ok(Some(unexpected));
             };
-            self.exits.record(&death, class);
+            self.exits.record(&unexpected, class);
             // What this process has logged cannot explain the exit of the next one.
             self.logs_at_denial = LogMark::new(self.all_logs(), self.disk.as_ref());
             self.disk
@@ -103,16 +103,16 @@ impl NodeProcess {
         }
     }
 
-    pub(super) fn record_death(
+    pub(super) fn record_unexpected_exit(
         &mut self,
         pid: u32,
         program: Option<String>,
         status: ExitStatus,
     ) -> ProcessError {
-        let death = self.death(pid, program, status, self.output.last_lines(&self.logs));
-        let explanation = self.explain(&death);
+        let unexpected = self.unexpected_exit(pid, program, status, self.output.last_lines(&self.logs));
+        let explanation = self.explain(&unexpected);
         if let Some(class) = explanation.class() {
-            self.exits.record(&death, class);
+            self.exits.record(&unexpected, class);
         }
         let is_declared = explanation.class() == Some(ExitClass::Declared);
         if is_declared && matches!(self.state, State::Up { leaving: true, .. }) {
@@ -122,11 +122,11 @@ impl NodeProcess {
         // A fault restarts the node whose exit it excuses.
         self.restart_at =
             (is_declared && explanation.of_fault.is_none()).then(|| Instant::now() + RESTART_DELAY);
-        self.state = State::Died(death.clone());
-        ProcessError::Died(Box::new(death))
+        self.state = State::Died(unexpected.clone());
+        ProcessError::Died(Box::new(unexpected))
     }
 
-    fn death(
+    fn unexpected_exit(
         &self,
         pid: u32,
         program: Option<String>,
@@ -146,15 +146,14 @@ impl NodeProcess {
         if had_no_memory && !last_lines.iter().any(is_named) {
             last_lines.splice(0..0, since_denial.into_iter().rfind(is_named));
         }
-        let death = Death {
+        Death {
             node: self.node,
             pid,
             program,
             status,
             last_lines,
             had_no_memory,
-        };
-        death
+        }
     }
 }
 

@@ -31,7 +31,7 @@ impl NodeProcess {
     pub fn cut_power(&mut self) -> Result<Killed, ProcessError> {
         self.signal(Signal::SIGKILL)?;
         if let Some(disk) = &self.disk {
-            disk.go_dark();
+            disk.cut_power();
         }
         self.release_file_operation(false);
         self.wait_for_kill()
@@ -69,7 +69,7 @@ impl NodeProcess {
             self.state = State::Down;
             return Err(ProcessError::NotRunning(self.node));
         }
-        Err(self.record_death(pid, None, status))
+        Err(self.record_unexpected_exit(pid, None, status))
     }
 
     /// Sends SIGTERM to its processes, and returns its process ID. The node is down once all of them have exited, if
@@ -77,7 +77,7 @@ impl NodeProcess {
     ///
     /// # Errors
     /// If it is not running, or has crashed.
-    pub fn ask_to_end(&mut self) -> Result<u32, ProcessError> {
+    pub fn terminate(&mut self) -> Result<u32, ProcessError> {
         let pid = self.pid()?;
         match self.forwards_termination {
             true => nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid.cast_signed()), Signal::SIGTERM)

@@ -34,7 +34,7 @@ const STOPPED_PER_RUN: u32 = 4;
 const STOP_MAX: Duration = Duration::from_millis(200);
 /// The timeout for the threads to stop. One that waits for a disk may miss it; the process is then resumed, and the
 /// stop is not confirmed.
-const PATIENCE: Duration = Duration::from_secs(1);
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_micros(200);
 
 /// The statistics of a throttled node.
@@ -62,36 +62,36 @@ pub struct Throttled {
 #[derive(Debug)]
 pub struct Throttle {
     stop: Arc<AtomicBool>,
-    tally: Arc<Mutex<Throttled>>,
+    statistics: Arc<Mutex<Throttled>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Throttle {
     pub(super) fn start(group: Group, gate: Gate) -> io::Result<Self> {
         let target = Target::open(group)?;
-        let (stop, tally) = (Arc::<AtomicBool>::default(), Arc::<Mutex<Throttled>>::default());
-        let (stopped, told) = (Arc::clone(&stop), Arc::clone(&tally));
+        let (stop, statistics) = (Arc::<AtomicBool>::default(), Arc::<Mutex<Throttled>>::default());
+        let (stopped, shared) = (Arc::clone(&stop), Arc::clone(&statistics));
         let thread = thread::Builder::new()
             .name("throttle".to_owned())
-            .spawn(move || alternate(&target, &gate, &stopped, &told))?;
+            .spawn(move || alternate(&target, &gate, &stopped, &shared))?;
         Ok(Self {
             stop,
-            tally,
+            statistics,
             thread: Some(thread),
         })
     }
 
     /// The statistics so far.
     #[must_use]
-    pub fn tally(&self) -> Throttled {
-        *self.tally.lock().unwrap_or_else(PoisonError::into_inner)
+    pub fn statistics(&self) -> Throttled {
+        *self.statistics.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Ends the throttling, and returns the statistics. The process runs normally again, unless it is paused or has
     /// exited.
     pub fn end(mut self) -> Throttled {
         self.join();
-        self.tally()
+        self.statistics()
     }
 
     fn join(&mut self) {
@@ -128,11 +128,11 @@ impl Target {
 
     /// Signals all of its processes. Returns whether its first process is still there.
     fn signal(&self, signal: Signal) -> bool {
-        self.is_there() && self.group.signal(signal).is_ok()
+        self.is_unreaped() && self.group.signal(signal).is_ok()
     }
 
     /// Whether the first process has not been reaped.
-    fn is_there(&self) -> bool {
+    fn is_unreaped(&self) -> bool {
         // SAFETY: pidfd_send_signal(2) with no siginfo reads nothing of ours; 0 is no signal, and only asks.
         let sent = unsafe {
             libc::syscall(
@@ -147,8 +147,8 @@ impl Target {
     }
 
     /// Waits until all threads are stopped; false if they are not in time, or the process is gone.
-    fn is_seen_stopped(&self) -> bool {
-        let deadline = Instant::now() + real(PATIENCE);
+    fn wait_until_stopped(&self) -> bool {
+        let deadline = Instant::now() + real(STOP_TIMEOUT);
         loop {
             match self.group.threads_without_waiting() {
                 Ok(states) if states.threads > 0 && states.stopped == states.threads => return true,
@@ -160,13 +160,13 @@ impl Target {
 }
 
 /// The CPU time of a group's processes. One that has exited counts with its last observed time.
-struct Account {
+struct CpuUsage {
     group: Group,
     /// The initial and the latest CPU time of each process.
     seen: BTreeMap<u32, [Duration; 2]>,
 }
 
-impl Account {
+impl CpuUsage {
     fn open(group: Group) -> Self {
         let before = group.cpu_times().unwrap_or_default().into_iter();
         let seen = before.map(|(pid, used)| (pid, [used, used])).collect();
@@ -187,40 +187,40 @@ impl Account {
 }
 
 /// Runs until `stop`, or until the process has ended.
-fn alternate(target: &Target, gate: &Gate, stop: &AtomicBool, told: &Mutex<Throttled>) {
-    let mut account = Account::open(target.group);
-    let mut tally = Throttled {
+fn alternate(target: &Target, gate: &Gate, stop: &AtomicBool, shared: &Mutex<Throttled>) {
+    let mut usage = CpuUsage::open(target.group);
+    let mut statistics = Throttled {
         pid: target.group.first,
         ..Throttled::default()
     };
     let mut run_since = Instant::now();
-    while !stop.load(Ordering::Acquire) && !tally.ended {
+    while !stop.load(Ordering::Acquire) && !statistics.ended {
         let cycle = run_since;
         {
             let paused = gate.lock().unwrap_or_else(PoisonError::into_inner);
             if !*paused && target.signal(Signal::SIGSTOP) {
                 let ran = run_since.elapsed().max(real(RUN));
-                tally.stops += 1;
-                if target.is_seen_stopped() {
+                statistics.stops += 1;
+                if target.wait_until_stopped() {
                     let since = Instant::now();
                     thread::sleep((ran * STOPPED_PER_RUN).min(real(STOP_MAX)));
-                    tally.seen_stopped += 1;
-                    tally.stopped += since.elapsed();
+                    statistics.seen_stopped += 1;
+                    statistics.stopped += since.elapsed();
                 }
-                tally.ended = !target.signal(Signal::SIGCONT);
+                statistics.ended = !target.signal(Signal::SIGCONT);
                 // Cycles in which another fault had it paused do not count.
-                tally.elapsed += cycle.elapsed();
+                statistics.elapsed += cycle.elapsed();
             } else {
-                tally.ended = !target.is_there();
-                tally.held += cycle.elapsed();
+                statistics.ended = !target.is_unreaped();
+                statistics.held += cycle.elapsed();
             }
         }
         run_since = Instant::now();
         // The ID of a group that has exited can be reused, so keep its last times.
-        if !tally.ended {
-            tally.used = account.used();
+        if !statistics.ended {
+            statistics.used = usage.used();
         }
-        *told.lock().unwrap_or_else(PoisonError::into_inner) = tally;
+        *shared.lock().unwrap_or_else(PoisonError::into_inner) = statistics;
         thread::sleep(real(RUN));
     }
 }

@@ -8,17 +8,17 @@ use super::clock::{ClockOrder, ClockReading};
 
 /// Executes a command. The clock belongs to the node and outlives its processes, so a reading names none of them.
 pub(super) fn order(clock: &Clock, order: ClockOrder) -> ClockReading {
-    let asked = Instant::now();
+    let sent = Instant::now();
     match order {
         ClockOrder::Show => {}
         ClockOrder::Jump(micros) => clock.jump(micros.saturating_mul(1_000)),
         ClockOrder::Rate(rate) => clock.set_rate(rate),
     }
-    let shown = clock.wall().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let time = clock.wall().duration_since(UNIX_EPOCH).unwrap_or_default();
     ClockReading {
         pid: 0,
-        asked,
-        answered: Instant::now(),
-        shown_us: shown.as_micros() as u64,
+        sent,
+        received: Instant::now(),
+        time_us: time.as_micros() as u64,
     }
 }

@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_are_told_apart_and_each_has_its_mend() {
+    fn causes_are_distinguished_and_each_has_a_fix() {
         let apparmor = Host {
             apparmor_restricts: Some(1),
             ..OPEN

@@ -15,7 +15,7 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::mount::{MsFlags, mount};
 
-use super::world::errno_of;
+use super::init::errno_of;
 
 /// The mount point of shared memory.
 const SHARED: &str = "/dev/shm";
@@ -38,7 +38,7 @@ pub(super) fn cover(used: &[PathBuf]) -> Result<(), Errno> {
     let kept: Vec<(PathBuf, File)> = names_in(&shared, used)
         .into_iter()
         .map(|name| shared.join(name))
-        .filter_map(|path| Some((path.clone(), open_as_place(&path).ok()?)))
+        .filter_map(|path| Some((path.clone(), open_path(&path).ok()?)))
         .collect();
     mount(
         Some("tmpfs"),
@@ -68,7 +68,7 @@ fn names_in(shared: &Path, used: &[PathBuf]) -> BTreeSet<OsString> {
 }
 
 /// Opens a file or directory only as a path (`O_PATH`).
-fn open_as_place(path: &Path) -> io::Result<File> {
+fn open_path(path: &Path) -> io::Result<File> {
     OpenOptions::new()
         .read(true)
         .custom_flags(libc::O_PATH)
@@ -77,12 +77,12 @@ fn open_as_place(path: &Path) -> io::Result<File> {
 
 /// Binds a hidden entry back to `path`.
 fn keep(path: &Path, place: &File) -> Result<(), Errno> {
-    let about = place.metadata().map_err(|error| errno_of(&error))?;
-    let made = match about.is_dir() {
+    let metadata = place.metadata().map_err(|error| errno_of(&error))?;
+    let created = match metadata.is_dir() {
         true => fs::create_dir(path),
         false => File::create(path).map(|_| ()),
     };
-    made.map_err(|error| errno_of(&error))?;
+    created.map_err(|error| errno_of(&error))?;
     let before = PathBuf::from(format!("/proc/self/fd/{}", place.as_raw_fd()));
     let nothing = None::<&str>;
     mount(

@@ -26,11 +26,11 @@
 
 mod diagnosis;
 mod ids;
+mod init;
 mod memory;
 mod probe;
 mod signals;
 mod supervisor;
-mod world;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -72,13 +72,13 @@ pub fn enter(used: &[PathBuf]) -> Result<Entered, SandboxError> {
 pub fn enter_with_ids(used: &[PathBuf], ids: Option<&SubordinateIds>) -> Result<Entered, SandboxError> {
     diagnosis::require_single_thread()?;
     let mask = signals::block()?;
-    let code = match world::create(used, ids) {
-        Ok(world::Created::Init(init)) => {
+    let code = match init::create(used, ids) {
+        Ok(init::Created::Init(init)) => {
             // Only the process inside returns from here, with the caller's signal mask restored.
             init.start_inside(&mask);
             return Ok(Entered::Inside);
         }
-        Ok(world::Created::Supervisor(world)) => supervisor::supervise(world),
+        Ok(init::Created::Supervisor(sandbox)) => supervisor::supervise(sandbox),
         Err(error) => Err(error),
     };
     mask.thread_set_mask()

@@ -9,9 +9,9 @@ use nix::sys::wait::waitpid;
 use nix::unistd::pipe2;
 
 use super::diagnosis::{self, Report};
-use super::world::{self, Created};
+use super::init::{self, Created};
 use super::{SandboxError, failure, signals};
-use crate::facility::{Facility, Lack};
+use crate::facility::{Facility, FeatureError};
 
 /// What this host allows the current user to do.
 #[derive(Debug)]
@@ -21,13 +21,13 @@ pub struct Probe {
     /// Whether a sandbox can be created.
     pub world: Result<(), SandboxError>,
     /// The facilities that do not work in it, with the reasons. None is tried if there is no sandbox.
-    pub lacking: Vec<(Facility, Lack)>,
+    pub lacking: Vec<(Facility, FeatureError)>,
 }
 
 impl Probe {
     /// Why `facility` cannot be used here, if it cannot.
     #[must_use]
-    pub fn lacks(&self, facility: Facility) -> Option<&Lack> {
+    pub fn lacks(&self, facility: Facility) -> Option<&FeatureError> {
         let mut lacking = self.lacking.iter();
         lacking.find_map(|(lacking, error)| (*lacking == facility).then_some(error))
     }
@@ -50,7 +50,7 @@ pub fn probe_only(facilities: &[Facility]) -> Result<Probe, SandboxError> {
     diagnosis::require_single_thread()?;
     let (read, write) = pipe2(OFlag::O_CLOEXEC).map_err(|errno| failure("creating a pipe", errno))?;
     let mask = signals::block()?;
-    let created = world::create(&[], None);
+    let created = init::create(&[], None);
     let world = match created {
         Ok(Created::Init(init)) => {
             drop(read);
@@ -59,7 +59,7 @@ pub fn probe_only(facilities: &[Facility]) -> Result<Probe, SandboxError> {
                 let _ = mask.thread_set_mask();
                 for (index, facility) in Facility::ALL.into_iter().enumerate() {
                     if facilities.contains(&facility)
-                        && let Err(error) = facility.try_out()
+                        && let Err(error) = facility.probe()
                     {
                         let line = format!("{index} {}\n", error.to_string().replace('\n', " "));
                         let _ = nix::unistd::write(write.as_fd(), line.as_bytes());
@@ -68,15 +68,15 @@ pub fn probe_only(facilities: &[Facility]) -> Result<Probe, SandboxError> {
                 0
             })
         }
-        Ok(Created::Supervisor(world)) => Ok(world),
+        Ok(Created::Supervisor(sandbox)) => Ok(sandbox),
         Err(error) => Err(error),
     };
     drop(write);
-    let mut complaints = String::new();
-    let world = world.and_then(|world| {
-        let report = Report::receive(world.report);
-        let _ = File::from(read).read_to_string(&mut complaints);
-        waitpid(world.pid, None).map_err(|errno| failure("waiting for the sandbox process", errno))?;
+    let mut errors = String::new();
+    let world = world.and_then(|sandbox| {
+        let report = Report::receive(sandbox.report);
+        let _ = File::from(read).read_to_string(&mut errors);
+        waitpid(sandbox.pid, None).map_err(|errno| failure("waiting for the sandbox process", errno))?;
         report.map_or(Ok(()), |report| Err(report.diagnose()))
     });
     mask.thread_set_mask()
@@ -84,13 +84,13 @@ pub fn probe_only(facilities: &[Facility]) -> Result<Probe, SandboxError> {
     Ok(Probe {
         user_namespace: diagnosis::needs_user_namespace(),
         world,
-        lacking: complaints.lines().filter_map(lacking).collect(),
+        lacking: errors.lines().filter_map(lacking).collect(),
     })
 }
 
 /// Parses a line from the sandbox: the facility's number and its error.
-fn lacking(line: &str) -> Option<(Facility, Lack)> {
-    let (index, complaint) = line.split_once(' ')?;
+fn lacking(line: &str) -> Option<(Facility, FeatureError)> {
+    let (index, message) = line.split_once(' ')?;
     let facility = *Facility::ALL.get(index.parse::<usize>().ok()?)?;
-    Some((facility, facility.lack(complaint.to_owned())))
+    Some((facility, facility.parse_error(message.to_owned())))
 }

@@ -6,17 +6,17 @@ use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::Pid;
 
 use super::diagnosis::Report;
-use super::world::World;
+use super::init::Sandbox;
 use super::{SandboxError, failure, signals};
 
 /// Waits until the sandbox has exited, and returns the exit code of the process inside. No process remains then,
 /// because the kernel releases the first process of a PID namespace only after all others.
-pub(super) fn supervise(world: World) -> Result<u8, SandboxError> {
-    let World {
+pub(super) fn supervise(sandbox: Sandbox) -> Result<u8, SandboxError> {
+    let Sandbox {
         pid,
         report,
         liveline,
-    } = world;
+    } = sandbox;
     if let Some(report) = Report::receive(report) {
         waitpid(pid, None).map_err(|errno| failure("waiting for the sandbox process", errno))?;
         return Err(report.diagnose());

@@ -148,7 +148,8 @@ impl ScheduledFault {
     #[must_use]
     pub fn grudge(&self, nodes: &[Node], struck: &[Node]) -> Grudge {
         let drawn = self.drawn_grudge(nodes, struck);
-        let is_as_drawn = !self.nodes.is_empty() || struck.is_empty() || drawn.struck(nodes) == struck;
+        let is_as_drawn =
+            !self.nodes.is_empty() || struck.is_empty() || drawn.affected_nodes(nodes) == struck;
         match is_as_drawn || drawn.is_empty() {
             true => drawn,
             false => Grudge::isolating(struck, nodes),

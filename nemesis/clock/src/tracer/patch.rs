@@ -51,7 +51,7 @@ impl Patcher {
             return Ok(());
         }
         let trampoline = allocate(tracee, registers)?;
-        let (Some(forth), Some(back)) = (
+        let (Some(to_trampoline), Some(back)) = (
             distance(site + 5, trampoline),
             distance(trampoline + 16, site + 5),
         ) else {
@@ -73,7 +73,7 @@ impl Patcher {
         // Other threads are running, and only a single byte changes atomically. A breakpoint covers the rest meanwhile.
         self.replaced.insert(site, instruction);
         tracee.write_bytes(site, &[BREAKPOINT])?;
-        tracee.write_bytes(site + 1, &forth)?;
+        tracee.write_bytes(site + 1, &to_trampoline)?;
         tracee.write_bytes(site, &[0xE9])
     }
 

@@ -127,7 +127,7 @@ fn on_model(ops: &[Op]) -> Files {
         let ino = find(&disk, name).unwrap_or_else(|_| file(&mut disk, ROOT, name));
         disk.write(ino, at as u64, bytes).unwrap();
     }
-    let directory = folder(&mut disk, ROOT, "directory");
+    let directory = make_directory(&mut disk, ROOT, "directory");
     disk.settle().unwrap();
     for op in ops {
         let ino = |name| find(&disk, name).unwrap();
@@ -146,7 +146,7 @@ fn on_model(ops: &[Op]) -> Files {
             Append(name) => disk.write(ino(name), disk.get(ino(name)).unwrap().len(), BYTES),
             Truncate(name, len) => disk.resize(ino(name), len as u64),
             Punch(name) => disk.deallocate(ino(name), 0..PAGE),
-            Chmod(name) => disk.set(ino(name), |about| about.mode = 0o600),
+            Chmod(name) => disk.set(ino(name), |attributes| attributes.mode = 0o600),
             Rename(from, to) => disk.rename((ROOT, from.as_ref()), (ROOT, to.as_ref()), true),
             Link(from, to) => disk.link(ino(from), ROOT, to.as_ref()),
             Unlink(name) => disk.remove(ROOT, name.as_ref(), false),
@@ -159,7 +159,7 @@ fn on_model(ops: &[Op]) -> Files {
     disk.lose_power(Model::Journaled, Tail::Lost, &mut rng::from_seed(1))
         .unwrap();
     let describe = |(ino, path): (Ino, PathBuf)| {
-        let mode = disk.get(ino).unwrap().about.mode.into();
+        let mode = disk.get(ino).unwrap().attributes.mode.into();
         (
             path.into(),
             (mode, disk.file(ino).unwrap().now.read(0, usize::MAX)),

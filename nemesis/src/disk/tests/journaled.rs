@@ -6,7 +6,7 @@ use super::super::inode::SECTOR;
 use super::super::journal::DELETED_BYTES_MAX;
 use super::*;
 
-fn crash(disk: &mut Image, tail: Tail, seed: u64) -> Lost {
+fn crash(disk: &mut Image, tail: Tail, seed: u64) -> Discarded {
     disk.lose_power(Model::Journaled, tail, &mut rng::from_seed(seed))
         .unwrap()
 }
@@ -37,19 +37,19 @@ fn a_commit_includes_the_metadata_but_not_the_data_of_other_files() {
     let other = synced_file(&mut disk, "other", b"");
     disk.resize(truncated, 4).unwrap();
     disk.deallocate(punched, 1..2).unwrap();
-    disk.set(punched, |about| about.mode = 0o600).unwrap();
+    disk.set(punched, |attributes| attributes.mode = 0o600).unwrap();
     let unsynced = file(&mut disk, ROOT, "unsynced");
     disk.write(unsynced, 0, b"unsynced").unwrap();
     disk.write(other, 0, b"appended").unwrap();
     disk.sync_data(other).unwrap();
     file(&mut disk, ROOT, "later");
     disk.resize(truncated, 0).unwrap();
-    disk.set(punched, |about| about.mode = 0o400).unwrap();
+    disk.set(punched, |attributes| attributes.mode = 0o400).unwrap();
     let lost = crash(&mut disk, Tail::Lost, 1);
     assert_eq!((lost.bytes, lost.metadata, lost.kept), (8, 3, 0));
     assert_eq!(content(&disk, "truncated").unwrap(), b"kept");
     assert_eq!(content(&disk, "punched").unwrap(), b"a\0c");
-    assert_eq!(disk.get(punched).unwrap().about.mode, 0o600);
+    assert_eq!(disk.get(punched).unwrap().attributes.mode, 0o600);
     assert_eq!(content(&disk, "unsynced").unwrap(), b"");
     assert_eq!(content(&disk, "later"), None);
 }
@@ -128,7 +128,7 @@ fn a_slow_sync_that_finishes_last_does_not_undo_a_later_one() {
     disk.write(ino, 0, b"synced").unwrap();
     disk.sync(ino).unwrap();
     disk.sync_all(last).unwrap();
-    assert_eq!(crash(&mut disk, Tail::Lost, 1), Lost::default());
+    assert_eq!(crash(&mut disk, Tail::Lost, 1), Discarded::default());
     assert_eq!(content(&disk, "log").unwrap(), b"synced");
 }
 
@@ -142,7 +142,7 @@ fn a_probe_neither_commits_the_journal_nor_is_synced_by_syncfs() {
     assert_eq!(crash(&mut disk, Tail::Lost, 1).metadata, 1);
     disk.write(probe, 6, b"!").unwrap();
     disk.settle().unwrap();
-    assert_eq!(crash(&mut disk, Tail::Lost, 1), Lost::default());
+    assert_eq!(crash(&mut disk, Tail::Lost, 1), Discarded::default());
     assert_eq!(content(&disk, "probe").unwrap(), b"synced");
 }
 
@@ -170,7 +170,7 @@ fn nothing_is_discarded_if_a_sync_may_have_been_missed() {
     disk.state().missed_syncs = Some(Errno::EBUSY);
     assert_eq!(
         disk.lose_power(Model::Journaled, Tail::Lost, 1).unwrap(),
-        Lost::default()
+        Discarded::default()
     );
     assert_eq!(content(&disk.state().image, "x").unwrap(), b"perhaps synced");
 }
@@ -187,7 +187,7 @@ struct Snapshot {
 impl Snapshot {
     /// The disk as it is, all of it durable.
     fn of(disk: &Image) -> Self {
-        let names = disk.folder(ROOT).unwrap().now.clone();
+        let names = disk.directory(ROOT).unwrap().now.clone();
         let read = |ino: &Ino| disk.file(*ino).unwrap().now.read(0, usize::MAX);
         let files = names.values().map(|ino| (*ino, [read(ino), read(ino)])).collect();
         Self {
@@ -262,7 +262,7 @@ proptest! {
                     old.clone_from(new);
                     prefixes.clear();
                 },
-                Step::SyncFolder => {
+                Step::SyncDirectory => {
                     disk.sync(ROOT).unwrap();
                     prefixes.clear();
                 }
@@ -279,7 +279,7 @@ proptest! {
                 }
                 Step::Make(_) => {}
             }
-            next.names.clone_from(&disk.folder(ROOT).unwrap().now);
+            next.names.clone_from(&disk.directory(ROOT).unwrap().now);
             prefixes.push(next);
         }
     }

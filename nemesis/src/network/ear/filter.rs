@@ -174,14 +174,14 @@ mod tests {
     }
 
     #[test]
-    fn a_segment_is_read_from_its_head() {
+    fn a_segment_is_parsed_from_its_headers() {
         let segment = |flags, payload| parse(&frame(flags, payload), 5).unwrap();
-        let said = segment(ACK, 300);
+        let parsed = segment(ACK, 300);
         assert_eq!(
-            (said.from, said.to, said.ports),
+            (parsed.from, parsed.to, parsed.ports),
             (Node(1), Node(2), (0x9001, 7000))
         );
-        assert_eq!((said.at_ns, said.bytes, said.sign), (5, 300, Sign::None));
+        assert_eq!((parsed.at_ns, parsed.bytes, parsed.sign), (5, 300, Sign::None));
         for (flags, sign) in [
             (SYN, Sign::Connect),
             (SYN | ACK, Sign::Accept),
@@ -193,10 +193,10 @@ mod tests {
     }
 
     #[test]
-    fn what_clients_and_others_say_is_none() {
-        let mut asked = frame(ACK, 9);
-        asked[IP_FROM + 3] = 254;
-        assert_eq!(parse(&asked, 0), None);
+    fn traffic_that_is_not_between_nodes_is_ignored() {
+        let mut client_frame = frame(ACK, 9);
+        client_frame[IP_FROM + 3] = 254;
+        assert_eq!(parse(&client_frame, 0), None);
         let mut datagram = frame(ACK, 9);
         datagram[IP_PROTOCOL] = 17;
         assert_eq!(parse(&datagram, 0), None);
@@ -204,7 +204,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_frame_of_any_bytes_panics(bytes: Vec<u8>, length in 0..54_usize) {
+        fn arbitrary_frames_cause_no_panic(bytes: Vec<u8>, length in 0..54_usize) {
             let _ = (parse(&bytes, 0), parse(&frame(ACK, 9)[..length], 0));
         }
     }

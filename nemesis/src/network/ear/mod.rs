@@ -92,26 +92,26 @@ impl Ear {
     /// If the kernel does not report the number of missed packets.
     pub fn close(self) -> io::Result<Heard> {
         self.stop.request();
-        let heard = self.thread.join();
-        heard.unwrap_or_else(|_| Err(io::Error::other("the packet capture thread panicked")))
+        let capture = self.thread.join();
+        capture.unwrap_or_else(|_| Err(io::Error::other("the packet capture thread panicked")))
     }
 }
 
 fn listen(mut ring: Ring, stop: &StopRequest, now_ns: &dyn Fn() -> u64) -> io::Result<Heard> {
-    let mut heard = Heard::default();
+    let mut capture = Heard::default();
     while !stop.wait(real(INTERVAL)) {
-        take(&mut ring, &mut heard, now_ns);
+        drain(&mut ring, &mut capture, now_ns);
     }
     // The kernel holds the last packets until their block times out.
     thread::sleep(real(2 * Duration::from_millis(BLOCK_MS_MAX.into())));
-    take(&mut ring, &mut heard, now_ns);
-    heard.missed += ring.take_missed()?;
-    Ok(heard)
+    drain(&mut ring, &mut capture, now_ns);
+    capture.missed += ring.take_missed()?;
+    Ok(capture)
 }
 
 /// Drains the ring. The kernel's timestamps use the wall clock, which can be set at any time, so only each packet's age
 /// is used.
-fn take(ring: &mut Ring, heard: &mut Heard, now_ns: &dyn Fn() -> u64) {
+fn drain(ring: &mut Ring, capture: &mut Heard, now_ns: &dyn Fn() -> u64) {
     let now_ns = now_ns();
     let unix = host_time().duration_since(UNIX_EPOCH).unwrap_or_default();
     let unix_ns = unix.as_nanos() as u64;
@@ -122,10 +122,10 @@ fn take(ring: &mut Ring, heard: &mut Heard, now_ns: &dyn Fn() -> u64) {
                 .saturating_mul(speed().into()),
         );
         // Keep the timestamps monotonic, even if the wall clock was set.
-        let last_ns = heard.segments.last().map_or(0, |last| last.at_ns);
+        let last_ns = capture.segments.last().map_or(0, |last| last.at_ns);
         match filter::parse(frame.bytes, at_ns.max(last_ns)) {
-            Some(_) if heard.segments.len() == SEGMENTS_MAX => heard.missed += 1,
-            segment => heard.segments.extend(segment),
+            Some(_) if capture.segments.len() == SEGMENTS_MAX => capture.missed += 1,
+            segment => capture.segments.extend(segment),
         }
     });
 }

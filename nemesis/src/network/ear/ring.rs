@@ -140,23 +140,23 @@ impl Ring {
     /// # Errors
     /// If the kernel does not return the statistics.
     pub(super) fn take_missed(&self) -> io::Result<u64> {
-        let mut told = libc::tpacket_stats_v3 {
+        let mut statistics = libc::tpacket_stats_v3 {
             tp_packets: 0,
             tp_drops: 0,
             tp_freeze_q_cnt: 0,
         };
-        let mut length = size_of_val(&told) as libc::socklen_t;
-        // SAFETY: the kernel writes at most `length` bytes to `told`, which is plain data.
+        let mut length = size_of_val(&statistics) as libc::socklen_t;
+        // SAFETY: the kernel writes at most `length` bytes to `statistics`, which is plain data.
         Errno::result(unsafe {
             libc::getsockopt(
                 self.socket.as_raw_fd(),
                 libc::SOL_PACKET,
                 libc::PACKET_STATISTICS,
-                ptr::from_mut(&mut told).cast::<c_void>(),
+                ptr::from_mut(&mut statistics).cast::<c_void>(),
                 &mut length,
             )
         })?;
-        Ok(told.tp_drops.into())
+        Ok(statistics.tp_drops.into())
     }
 }
 

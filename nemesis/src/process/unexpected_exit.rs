@@ -48,7 +48,7 @@ impl Death {
     /// allocate memory or a thread, whose stack needs memory. The messages of Rust, C, C++, Go, Java and Python
     /// are recognized. A segmentation fault or an unrelated panic of Go is a crash.
     #[must_use]
-    pub fn is_for_want_of_memory(&self) -> bool {
+    pub fn is_out_of_memory(&self) -> bool {
         self.had_no_memory && Cause::Memory.is_named_by(&self.message(&self.last_lines))
     }
 

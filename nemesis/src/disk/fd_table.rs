@@ -17,11 +17,11 @@ use nix::unistd::close;
 use super::DEVICE;
 
 /// Does `work`, which uses files on the disk and no others that are open already, in a thread of its own.
-pub(super) fn apart<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
+pub(super) fn in_private_fd_table<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     thread::scope(|scope| {
         let builder = thread::Builder::new().name("ask-disk".to_owned());
         let worker = builder.spawn_scoped(scope, || {
-            let_go_of_servers()?;
+            close_fuse_devices()?;
             work()
         })?;
         worker
@@ -31,7 +31,7 @@ pub(super) fn apart<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io:
 }
 
 /// Closes every `/dev/fuse`, for this thread alone.
-fn let_go_of_servers() -> io::Result<()> {
+fn close_fuse_devices() -> io::Result<()> {
     unshare(CloneFlags::CLONE_FILES)?;
     let mut servers: Vec<RawFd> = Vec::new();
     for entry in fs::read_dir("/proc/thread-self/fd")? {

@@ -22,7 +22,7 @@ use super::{SandboxError, SubordinateIds, diagnosis, failure, memory, signals};
 use crate::network::loopback;
 
 /// The supervisor's handles to the sandbox.
-pub(super) struct World {
+pub(super) struct Sandbox {
     /// The sandbox's first process.
     pub(super) pid: Pid,
     /// Reports the step that failed, or is closed without data if set-up succeeds.
@@ -34,7 +34,7 @@ pub(super) struct World {
 /// The process in which [`create`] has returned.
 pub(super) enum Created {
     /// The caller.
-    Supervisor(World),
+    Supervisor(Sandbox),
     /// The sandbox's first process, after set-up.
     Init(Init),
 }
@@ -77,7 +77,7 @@ pub(super) fn create(used: &[PathBuf], ids: Option<&SubordinateIds>) -> Result<C
                 let _ = ids.map(pid);
             }
             drop(mapped_write);
-            Ok(Created::Supervisor(World {
+            Ok(Created::Supervisor(Sandbox {
                 pid,
                 report: report_read,
                 liveline: liveline_write,

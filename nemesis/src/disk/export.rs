@@ -10,21 +10,26 @@ use super::image::Image;
 use super::inode::{Body, Ino, Inode};
 
 /// The permissions that the owner always has on the copies, so that they can be read and deleted.
-const OWNER: u32 = 0o600;
-const OWNER_OF_FOLDER: u32 = 0o700;
+const FILE_OWNER_BITS: u32 = 0o600;
+const DIRECTORY_OWNER_BITS: u32 = 0o700;
 
 /// Copies a directory recursively. Sockets and pipes are omitted, because they are meaningful only while in use.
-pub(super) fn copy(image: &Image, folder: Ino, to: &Path) -> io::Result<()> {
+pub(super) fn copy(image: &Image, directory: Ino, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
-    copy_names(image, folder, to, &mut BTreeMap::new())
+    copy_names(image, directory, to, &mut BTreeMap::new())
 }
 
-fn copy_names(image: &Image, folder: Ino, to: &Path, files: &mut BTreeMap<Ino, PathBuf>) -> io::Result<()> {
-    for (name, ino) in &image.folder(folder)?.now {
+fn copy_names(
+    image: &Image,
+    directory: Ino,
+    to: &Path,
+    files: &mut BTreeMap<Ino, PathBuf>,
+) -> io::Result<()> {
+    for (name, ino) in &image.directory(directory)?.now {
         let path = to.join(name);
         let inode = image.get(*ino)?;
         match &inode.body {
-            Body::Folder(_) => {
+            Body::Directory(_) => {
                 fs::create_dir_all(&path)?;
                 copy_names(image, *ino, &path, files)?;
             }
@@ -52,11 +57,15 @@ fn copy_names(image: &Image, folder: Ino, to: &Path, files: &mut BTreeMap<Ino, P
 }
 
 fn copy_attributes(inode: &Inode, path: &Path) -> io::Result<()> {
-    let owner = if inode.is_folder() { OWNER_OF_FOLDER } else { OWNER };
-    let mode = u32::from(inode.about.mode) & 0o777 | owner;
+    let owner = if inode.is_directory() {
+        DIRECTORY_OWNER_BITS
+    } else {
+        FILE_OWNER_BITS
+    };
+    let mode = u32::from(inode.attributes.mode) & 0o777 | owner;
     fs::set_permissions(path, Permissions::from_mode(mode))?;
     let times = FileTimes::new()
-        .set_accessed(inode.about.accessed)
-        .set_modified(inode.about.modified);
+        .set_accessed(inode.attributes.accessed)
+        .set_modified(inode.attributes.modified);
     File::open(path)?.set_times(times)
 }
