@@ -26,7 +26,7 @@ pub enum Facility {
     Disks,
 }
 
-/// Why a facility is unavailable.
+/// Why a host feature is unavailable.
 #[derive(Debug, thiserror::Error)]
 pub enum FeatureError {
     /// Packets cannot be dropped or counted.
@@ -49,7 +49,7 @@ impl FeatureError {
 }
 
 impl Facility {
-    /// Every facility.
+    /// Every host feature.
     pub const ALL: [Self; 6] = [
         Self::Cuts,
         Self::Losses,
@@ -72,7 +72,7 @@ impl Facility {
         }
     }
 
-    /// Tries the facility once in the caller's network namespace, as a fault would in a node's.
+    /// Tries the feature once in the caller's network namespace, as a fault would in a node's.
     ///
     /// # Errors
     /// If it does not work here.

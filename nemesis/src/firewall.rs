@@ -199,8 +199,8 @@ impl Firewall {
         })
     }
 
-    /// Applies a treatment to the traffic of `peers`, with counters that start at 0. No treatment of the same type may
-    /// be active, even with another percentage. A `namespace` of `None` is the caller's.
+    /// Applies an action to the traffic of `peers`, with counters that start at 0. No action of the same type may be
+    /// active, even with another percentage. A `namespace` of `None` is the caller's.
     ///
     /// # Errors
     /// If iptables fails. Nothing is changed then.
@@ -246,7 +246,7 @@ impl Firewall {
     /// Removes the chain and the jumps to it.
     ///
     /// # Errors
-    /// If iptables fails, for example because the treatment is not active.
+    /// If iptables fails, for example because the action is not active.
     pub fn remove(&self, namespace: Option<&Namespace>, action: FirewallAction) -> Result<(), FirewallError> {
         let chain = action.chain();
         let mut rules = String::new();
@@ -257,7 +257,7 @@ impl Firewall {
         self.transact(namespace, action.table(), &rules)
     }
 
-    /// The packet counters of each peer, since the treatment was added.
+    /// The packet counters of each peer, since the action was added.
     ///
     /// # Errors
     /// If iptables fails.

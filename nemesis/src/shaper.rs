@@ -9,7 +9,7 @@ use crate::network::Namespace;
 
 /// The limited class. Unclassified packets are sent immediately.
 const CLASS: &str = "1:4";
-/// The firewall treatment that assigns packets to it.
+/// The firewall action that assigns packets to it.
 pub(crate) const FIREWALL_ACTION: FirewallAction = FirewallAction::Classify(CLASS);
 /// The size of the bucket, in bytes, which is a little more than two packets.
 pub(crate) const BURST_BYTES: u64 = 4_096;

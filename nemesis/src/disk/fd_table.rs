@@ -1,10 +1,10 @@
-//! Using a file system that this very process serves, such that it can still be killed.
+//! Accessing a file system that this process serves, in a way that lets the process be killed.
 //!
-//! The kernel gives a FUSE file system up when its server has closed `/dev/fuse`, and a process that is killed closes its files
-//! when all of its threads have ended. A thread that awaits an answer of the file system does not end without one: what
-//! the server has read of a request, the kernel cannot take back. So a process that is killed while it asks itself would be there
-//! for ever, and with it the nodes that wait for the same server. Whoever asks therefore has a table of open files of its
-//! own, in which there is no `/dev/fuse`.
+//! The kernel aborts a FUSE connection when its server closes `/dev/fuse`, and a killed process closes its files only
+//! after all its threads have exited. A thread that waits for a FUSE response cannot exit without one, because the
+//! kernel cannot cancel a request that the server has read. A process that is killed during a request to itself would
+//! therefore hang forever, as would the nodes that wait for the same server. The requesting thread avoids that with a
+//! private file descriptor table that does not contain `/dev/fuse`.
 
 use std::io;
 use std::os::fd::RawFd;
@@ -16,7 +16,7 @@ use nix::unistd::close;
 
 use super::DEVICE;
 
-/// Does `work`, which uses files on the disk and no others that are open already, in a thread of its own.
+/// Runs `work` on a new thread. It may open files on the disk, but must not use any that are already open.
 pub(super) fn in_private_fd_table<T: Send>(work: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
     thread::scope(|scope| {
         let builder = thread::Builder::new().name("ask-disk".to_owned());
@@ -30,13 +30,13 @@ pub(super) fn in_private_fd_table<T: Send>(work: impl FnOnce() -> io::Result<T> 
     })
 }
 
-/// Closes every `/dev/fuse`, for this thread alone.
+/// Closes every descriptor of `/dev/fuse`, in this thread only.
 fn close_fuse_devices() -> io::Result<()> {
     unshare(CloneFlags::CLONE_FILES)?;
     let mut servers: Vec<RawFd> = Vec::new();
     for entry in fs::read_dir("/proc/thread-self/fd")? {
         let entry = entry?;
-        // Another thread's file may be gone by now: here it is still open, and has a name.
+        // Another thread may have closed the file, but it is still open in this table, so its link resolves.
         if fs::read_link(entry.path()).is_ok_and(|target| target == Path::new(DEVICE)) {
             servers.extend(
                 entry

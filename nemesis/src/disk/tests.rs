@@ -156,7 +156,7 @@ fn the_files_of_a_removed_directory_use_no_space() {
             disk.remove(ROOT, OsStr::new("above"), true).unwrap();
             disk.sync(ROOT).unwrap();
         } else {
-            // Without a durable name of its own, nobody finds the folder again.
+            // The directory is unreachable unless its own name is durable.
             lose(&mut disk, Tail::Lost, 1);
         }
         assert_eq!((disk.used(), disk.inodes.len()), (0, 1));
@@ -311,7 +311,7 @@ fn corruption_is_reverted_unless_the_file_was_changed() {
     assert!(!disk.restore(&corrupted));
 }
 
-/// What a program may do with the files `0` to `2` of one folder.
+/// An operation on the files `0` to `2` of one directory.
 #[derive(Clone, Debug)]
 enum Step {
     Make(usize),
@@ -343,7 +343,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     )
 }
 
-/// The naive model: two whole copies of everything.
+/// The naive model: two full copies of everything.
 #[derive(Clone, Default)]
 struct Naive {
     names: [BTreeMap<OsString, usize>; 2],
@@ -431,7 +431,7 @@ proptest! {
         }
     }
 
-    /// Who gives a file a new name before the old one is removed has it under one of them, whatever was synced.
+    /// A file that gets a new name before its old one is removed keeps one of them, whatever was synced.
     #[test]
     fn a_file_that_always_had_a_name_has_one_after_a_power_failure(
         steps in prop::collection::vec((0..4_u8, 0..3_usize, 0..3_usize, 0..3_usize, 0..3_usize), 0..40),

@@ -1,7 +1,7 @@
 //! The private network: a bridge, and a network namespace for each node.
 //!
 //! ```text
-//! world          sb0 (bridge, 10.77.0.254/24)
+//! harness        sb0 (bridge, 10.77.0.254/24)
 //!                 ├── sbn1 ══ eth0 10.77.0.1/24   namespace of n1
 //!                 ├── sbn2 ══ eth0 10.77.0.2/24   namespace of n2
 //!                 └── ...

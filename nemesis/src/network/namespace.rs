@@ -21,7 +21,7 @@ pub struct Namespace {
 impl Namespace {
     /// Creates an empty namespace with `lo` up.
     pub(super) fn create() -> io::Result<Self> {
-        // A namespace is made for a thread, so one that has nothing else to do makes it.
+        // unshare(2) moves the calling thread into the new namespace, so a temporary thread creates it.
         on_new_thread(|| {
             unshare(CloneFlags::CLONE_NEWNET)?;
             loopback::bring_up()?;

@@ -10,7 +10,7 @@ const RTO_FLOOR_US: u32 = 10_000;
 /// the backoff can add as much time as the partition lasted. A kernel before 6.15 keeps that default.
 pub(super) fn shorten_backoff() {
     let set = |name: &str, value: u32| fs::write(format!("/proc/sys/net/ipv4/{name}"), value.to_string());
-    // Retries are counted, so shorter intervals need more of them, or connections would be given up within seconds.
+    // Retries are counted, so shorter intervals need more of them, or connections would time out within seconds.
     let _ =
         set("tcp_rto_max_ms", 1_000).and_then(|()| set("tcp_retries2", 255).and(set("tcp_syn_retries", 127)));
     let _ = set(

@@ -198,7 +198,7 @@ pub struct NodeProcess {
     gate: Gate,
     /// Its other processes, if their crashes count as the node's.
     descendants: Option<Descendants>,
-    /// Whether a death is attributed to the name that the first process has when it exits.
+    /// Whether an exit is attributed to the name that the first process has when it exits.
     names_program: bool,
     /// Whether the first process is a supervisor of the harness.
     has_supervisor: bool,

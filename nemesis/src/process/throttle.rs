@@ -121,7 +121,7 @@ impl Target {
         // SAFETY: pidfd_open(2) takes two integers and returns a file descriptor or an error.
         let fd = unsafe { libc::syscall(libc::SYS_pidfd_open, libc::c_long::from(pid), 0_usize) };
         let fd = Errno::result(fd)?;
-        // SAFETY: the descriptor was just returned by the kernel, and nobody else has it.
+        // SAFETY: the kernel has just returned the descriptor, so it has no other owner.
         let pidfd = unsafe { OwnedFd::from_raw_fd(fd as libc::c_int) };
         Ok(Self { group, pidfd })
     }
@@ -133,7 +133,7 @@ impl Target {
 
     /// Whether the first process has not been reaped.
     fn is_unreaped(&self) -> bool {
-        // SAFETY: pidfd_send_signal(2) with no siginfo reads nothing of ours; 0 is no signal, and only asks.
+        // SAFETY: pidfd_send_signal(2) without a siginfo reads no memory. Signal 0 only checks that the process exists.
         let sent = unsafe {
             libc::syscall(
                 libc::SYS_pidfd_send_signal,
@@ -173,7 +173,7 @@ impl CpuUsage {
         Self { group, seen }
     }
 
-    /// What they have used since the account was opened.
+    /// The CPU time that they have used since this value was created.
     fn used(&mut self) -> Duration {
         for (pid, used) in self.group.cpu_times().unwrap_or_default() {
             self.seen.entry(pid).or_default()[1] = used;

@@ -1,13 +1,13 @@
-//! The sandbox: a process tree with its own network, mounts and process IDs. Its first process is called the *world*.
+//! The sandbox: a process tree with its own network, mounts and process IDs. Its first process is called *init*.
 //!
 //! ```text
 //! supervisor            the program as it was started; stays outside, forwards signals and the exit code
-//! └─ world (PID 1)      new user (where needed), mount, network, IPC and PID namespaces; reaps, forwards signals
+//! └─ init (PID 1)       new user (where needed), mount, network, IPC and PID namespaces; reaps, forwards signals
 //!    └─ inside          returns from `enter` and is the rest of the program
 //!       └─ ...          nodes, tools
 //! ```
 //!
-//! **Nothing outlives the supervisor.** The world requests SIGKILL when its parent dies (`PR_SET_PDEATHSIG`, prctl(2)).
+//! **Nothing outlives the supervisor.** Init requests SIGKILL when its parent dies (`PR_SET_PDEATHSIG`, prctl(2)).
 //! When the first process of a PID namespace dies, the kernel kills all others in it, even after `setsid`
 //! (pid_namespaces(7)). When the last process of a namespace exits, its interfaces, firewall rules and mounts
 //! disappear. No cleanup code needs to run.

@@ -20,7 +20,7 @@ pub struct Probe {
     pub user_namespace: bool,
     /// Whether a sandbox can be created.
     pub world: Result<(), SandboxError>,
-    /// The facilities that do not work in it, with the reasons. None is tried if there is no sandbox.
+    /// The host features that do not work in it, with the reasons. None is tried if there is no sandbox.
     pub lacking: Vec<(Facility, FeatureError)>,
 }
 
@@ -42,7 +42,7 @@ pub fn probe() -> Result<Probe, SandboxError> {
     probe_only(&Facility::ALL)
 }
 
-/// Like [`probe`], but faster: it tries only these facilities, and reports no other as lacking.
+/// Like [`probe`], but faster: it tries only these features, and reports no other as lacking.
 ///
 /// # Errors
 /// As [`probe`].
@@ -88,7 +88,7 @@ pub fn probe_only(facilities: &[Facility]) -> Result<Probe, SandboxError> {
     })
 }
 
-/// Parses a line from the sandbox: the facility's number and its error.
+/// Parses a line from the sandbox: the feature's number and its error.
 fn lacking(line: &str) -> Option<(Facility, FeatureError)> {
     let (index, message) = line.split_once(' ')?;
     let facility = *Facility::ALL.get(index.parse::<usize>().ok()?)?;
