@@ -38,7 +38,6 @@ pub trait Actions: Sync {
 
 /// The state that one process of a node is to have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ProcessOrder {
     /// Running.
     Run,

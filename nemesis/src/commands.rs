@@ -6,7 +6,6 @@ use crate::node::Node;
 
 /// The part of a fault that concerns one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Target {
     /// The fault's number in the schedule.
     pub fault: u32,

@@ -4,7 +4,6 @@ use crate::node::Node;
 
 /// The nodes of one tier or shard.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct NodeGroup {
     /// Its name in scopes, triggers and reports.
     pub name: String,

@@ -150,7 +150,6 @@ pub struct Limit {
 
 /// Which other run makes up for a type of gap or limit, in a command with several runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ClosedBy {
     /// None. Its run may hide a finding, or it applies to the whole test.
     Nothing,
@@ -207,7 +206,6 @@ impl ClosedBy {
 /// The result of a rule. There is no way to skip one without a reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
-#[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "a run has only a few")]
 pub enum RuleOutcome {
     /// It was checked, and held.

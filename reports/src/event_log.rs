@@ -7,7 +7,6 @@ use crate::report::Span;
 
 /// One event: a line of a log, a fault, a role change or an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Entry {
     /// Nanoseconds on the history's clock.
     pub time: u64,
@@ -53,7 +52,6 @@ impl Entry {
 /// What a run observed around its first anomaly.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Cause {
     /// The time of the anomaly, if it has one.
     pub anomaly_ns: Option<u64>,
@@ -69,7 +67,6 @@ pub struct Cause {
 
 /// A row of the log in a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Row {
     /// The event.
     pub entry: Entry,
@@ -93,7 +90,6 @@ impl Row {
 
 /// The part of the event log that a report contains.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Excerpt {
     /// The rows, in time order.
     pub rows: Vec<Row>,

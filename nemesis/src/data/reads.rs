@@ -17,7 +17,6 @@ use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 
 /// A file that was corrupted at least once.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct CorruptedFile {
     /// Its path from the data directory.
     pub path: PathBuf,

@@ -20,7 +20,6 @@ const DISTINCT_MAX: usize = 8;
 
 /// Why an exit is not a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ExitClass {
     /// Its message names the error that was injected.
     Injected,
@@ -32,7 +31,6 @@ pub enum ExitClass {
 
 /// Exits of a node that were not crashes, and differ only in their numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RecordedExit {
     /// The first one.
     pub death: Death,

@@ -15,7 +15,6 @@ const CLIENTS: &str = "clients";
 
 /// The part of a cluster that a fault can affect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Scope {
     /// The nodes of a group, or the links between them: `db`.
     Group(&'static str),
@@ -257,7 +256,6 @@ impl FaultKind {
 
 /// Requested faults that share a scope.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Request {
     /// The scope.
     pub scope: Option<Scope>,

@@ -5,7 +5,6 @@ use crate::results::{RunVerdict, SystemError};
 
 /// Everything that the page of a campaign shows.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Dashboard {
     /// The results of its nights.
     pub campaign: Campaign,
@@ -27,7 +26,6 @@ pub struct Dashboard {
 
 /// Whether a nightly run passes, and why.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Gate {
     /// The worst result that the gate selects.
     pub verdict: RunVerdict,
@@ -39,7 +37,6 @@ pub struct Gate {
 
 /// A bug on the page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Bug {
     /// Its ID.
     pub id: String,

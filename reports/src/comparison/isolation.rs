@@ -12,7 +12,6 @@ const GAP_MAX_MS: f64 = 1_000.0;
 
 /// The reads of one mode at one isolated node. Times are in milliseconds from the start of the partition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Isolation {
     /// The role of the node when the partition began.
     pub role: Role,

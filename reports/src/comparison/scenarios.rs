@@ -10,7 +10,6 @@ use crate::read_cost::ReadCost;
 
 /// One column of the matrix.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Scenario {
     /// Its name on the command line, such as `idle-leader`, or [`Scenario::RANDOM`].
     pub name: String,
@@ -130,7 +129,6 @@ fn grouped<K: PartialEq>(pairs: impl Iterator<Item = (K, String)>) -> Vec<(K, Ve
 
 /// The result of one read mode in one scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Cell {
     /// [`Contestant::label`](super::Contestant::label).
     pub contestant: String,
@@ -193,7 +191,6 @@ impl Cell {
 /// How the result of a scenario relates to the claim of a read mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Outcome {
     /// No anomaly was found.
     Held,

@@ -15,7 +15,6 @@ pub const TIME_LIMIT: Span = Span::seconds(8);
 /// How a run breaks its own cluster. Neither way needs knowledge of the system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Control {
     /// Restore the data of every node to an earlier state
     Rollback,

@@ -65,7 +65,6 @@ impl From<Latency> for String {
 /// What `--read-cost` measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case", try_from = "toml::Value")]
-#[non_exhaustive]
 pub enum CostScope {
     /// Round trips, bytes and disk syncs
     All,

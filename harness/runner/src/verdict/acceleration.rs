@@ -26,7 +26,6 @@ const CPU_SHARE: f64 = 0.6;
 
 /// `speed.json`: how an accelerated run loaded the host.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Acceleration {
     /// The speed of its clocks.
     pub speed: u32,
@@ -45,7 +44,6 @@ pub struct Acceleration {
 
 /// An accelerated run that was repeated at a lower speed. It is `faster_run` in the output of `run --json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FasterRun {
     /// Its directory.
     pub directory: PathBuf,

@@ -21,7 +21,6 @@ const TIME_LIMIT_DEFAULT: Span = Span::seconds(20);
 
 /// What to compare.
 #[derive(Args, Clone, Debug)]
-#[non_exhaustive]
 pub struct ComparisonOptions {
     /// Systems to compare: names, system files or SYSTEM/MUTANT. Name a system twice to compare it with itself
     /// [default: raft zab]

@@ -9,7 +9,6 @@ use super::state_dir;
 
 /// The variable `certs` of a node: files in PEM format, which the harness creates for each run.
 #[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Certificates {
     /// The directory of these files.
     pub dir: PathBuf,

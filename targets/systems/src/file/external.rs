@@ -22,7 +22,6 @@ const VARIABLES: [&str; 6] = ["host", "port", "key_prefix", "others", "token", "
 /// An element of `addresses`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-#[non_exhaustive]
 pub struct Address {
     /// A host name or an IP address.
     pub host: String,
@@ -105,7 +104,6 @@ pub struct Injection {
 
 /// The commands of an [`Injection`].
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FaultTasks {
     /// Injects it.
     pub inject: Task,

@@ -20,7 +20,6 @@ pub(super) type Members<'a> = [Option<&'a str>];
 pub(super) const FOREIGN: &str = "";
 
 /// One group of a cluster.
-#[non_exhaustive]
 pub struct GroupPlan {
     /// Its name.
     pub name: String,

@@ -38,7 +38,6 @@ pub(crate) struct Membership {
 
 /// The commands of `[membership]`, rendered for one request.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct MemberCommands {
     /// Adds the member, unless a node joins by starting.
     pub add: Option<Task>,

@@ -20,7 +20,6 @@ use crate::store::compaction::Keep;
 
 /// How a plan is executed.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Execution {
     /// The shard of this machine.
     pub partition: Partition,

@@ -16,7 +16,6 @@ const RESUMED_MS: u64 = 500;
 
 /// A scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum Scenario {
     /// Clients move to a lagging node
     LaggingNode,

@@ -120,7 +120,6 @@ pub fn of_folder(directory: &CampaignFolder, partition: Partition) -> Result<Pat
 
 /// What the pages of a database show beside its contents.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Dashboards {
     /// The acknowledged bugs.
     pub known_issues: KnownIssues,

@@ -56,7 +56,6 @@ pub struct Report {
 
 /// Which nightly run of a database to report on.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Selection<'a> {
     /// The campaign, if there are several.
     pub campaign: Option<&'a str>,
