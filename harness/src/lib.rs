@@ -13,19 +13,15 @@
 //! # Ok::<(), splitbrain::Failure>(())
 //! ```
 
-pub mod cli;
+mod api;
+mod cli;
 mod test_run;
 
 use std::process::ExitCode;
 
-pub use splitbrain_checker as checker;
-pub use splitbrain_drivers as drivers;
-pub use splitbrain_nemesis as nemesis;
-pub use splitbrain_reports::{assessment, results};
+pub use api::{assessment, checker, drivers, nemesis, results, systems, workloads};
 pub use splitbrain_runner::config::registry::Registry;
 pub use splitbrain_runner::failure::Failure;
-pub use splitbrain_systems as systems;
-pub use splitbrain_workloads as workloads;
 pub use test_run::{Finished, Run};
 
 use splitbrain_runner::config::{catalog, options, rerun, test_file};
@@ -45,7 +41,7 @@ pub fn main(registry: Registry) -> ExitCode {
     let program = std::env::current_exe().unwrap_or_else(|_| "splitbrain".into());
     let name = program.file_name().unwrap_or_default().to_string_lossy();
     match registry.with_program(&name).install() {
-        Ok(()) => cli::main(&[]),
+        Ok(()) => cli::main(),
         Err(failure) => {
             output::note(&format!("error: {failure}"));
             failure.exit().into()

@@ -21,6 +21,7 @@ mod init_campaign;
 mod list;
 mod logs;
 mod maelstrom;
+mod manual;
 mod packages;
 #[cfg(test)]
 mod reference;
@@ -53,14 +54,11 @@ use crate::shrink::{self, ShrinkOptions};
 use crate::simulate::{self, SimulateOptions};
 use crate::{config, output, run};
 
-/// A file that is embedded in the program: its path relative to the directory that `unpack` creates, and its content.
-pub type Bundled = (&'static str, &'static [u8]);
-
 /// Tests replicated systems: starts a cluster on this machine, injects faults, and checks the history of client operations
 /// for consistency violations.
 #[derive(Debug, Parser)]
 #[command(name = "splitbrain", version, max_term_width = 100, after_help = EXIT_CODES)]
-pub struct Cli {
+struct Cli {
     #[command(subcommand)]
     command: Command,
 }
@@ -282,10 +280,8 @@ struct RunArgs {
     junit: Option<PathBuf>,
 }
 
-/// Parses and executes the command line of this process, and returns its exit code. `manual` contains the files that
-/// `unpack` writes. If it is empty, `unpack` fails.
-#[must_use]
-pub fn main(manual: &[Bundled]) -> ExitCode {
+/// Parses and executes the command line of this process, and returns its exit code.
+pub(crate) fn main() -> ExitCode {
     complete::answer();
     let cli = match parse_check().map_or_else(parse, Ok) {
         Ok(cli) => cli,
@@ -300,7 +296,7 @@ pub fn main(manual: &[Bundled]) -> ExitCode {
             return Exit::Pass.into();
         }
     };
-    match dispatch(cli.command, manual) {
+    match dispatch(cli.command) {
         Ok(code) => code,
         Err(mut failure) => {
             if let Failure::Host { mend: Some(fix), .. } = &mut failure
@@ -340,7 +336,7 @@ fn parse_check() -> Option<Cli> {
     Some(Cli { command })
 }
 
-fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
+fn dispatch(command: Command) -> Result<ExitCode> {
     match command {
         Command::Run(args) => run_command(*args),
         Command::Hunt(args) => hunt::hunt(&args.options()).map(ExitCode::from),
@@ -382,7 +378,7 @@ fn dispatch(command: Command, files: &[Bundled]) -> Result<ExitCode> {
                 .map_err(|error| Failure::host(format!("cannot write to {}: {error}", folder.display())))?;
             Ok(Exit::Pass.into())
         }
-        Command::Unpack(args) => unpack::unpack(&args, files).map(ExitCode::from),
+        Command::Unpack(args) => unpack::unpack(&args).map(ExitCode::from),
         Command::Node(args) => Ok(splitbrain_node::main(&args)),
         Command::Maelstrom(command) => maelstrom::maelstrom(&command),
     }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::Bundled;
+use super::manual::FILES;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -20,16 +20,11 @@ pub(super) struct UnpackArgs {
     folder: PathBuf,
 }
 
-/// Writes all `files` into the folder.
+/// Writes the manual into the directory.
 ///
 /// # Errors
 /// [`Failure::Usage`] if there is such a folder or file, [`Failure::Host`] if it cannot be written.
-pub(super) fn unpack(args: &UnpackArgs, files: &[Bundled]) -> Result<Exit> {
-    if files.is_empty() {
-        return Err(Failure::Usage(
-            "this program does not include the manual; run `splitbrain unpack`".to_owned(),
-        ));
-    }
+pub(super) fn unpack(args: &UnpackArgs) -> Result<Exit> {
     let folder = &args.folder;
     if folder.symlink_metadata().is_ok() {
         return Err(Failure::Usage(format!(
@@ -37,7 +32,7 @@ pub(super) fn unpack(args: &UnpackArgs, files: &[Bundled]) -> Result<Exit> {
             folder.display()
         )));
     }
-    for (name, content) in files {
+    for (name, content) in FILES {
         let path = folder.join(name);
         let write = || {
             fs::create_dir_all(path.parent().expect("it is in the folder"))?;

@@ -2,37 +2,36 @@
 //!
 //! `tests/fixtures/record` made the archives in `tests/fixtures`, each with the release that it is named after.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use clap::CommandFactory as _;
 use serde_json::Value;
-use splitbrain::cli::Cli;
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::store;
 use splitbrain_runner::config::schedule_file;
 use splitbrain_workloads::units::Span;
 
-use crate::support::{Workspace, assert_contains, repository};
+use crate::support::{self, Workspace, assert_contains, repository};
+
+pub(crate) fn unpack_archive(archive: &Path) -> Workspace {
+    let workspace = Workspace::new();
+    let status = Command::new("tar")
+        .arg("-xf")
+        .arg(archive)
+        .current_dir(&workspace.0)
+        .status();
+    assert!(status.unwrap().success(), "cannot unpack {}", archive.display());
+    workspace
+}
 
 /// Unpacks each archive in a directory.
 fn unpack(directory: &Path) -> Vec<Workspace> {
     let files = fs::read_dir(directory).unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
     let files = files.map(|file| file.unwrap().path());
     let archives = files.filter(|file| file.file_stem().unwrap().to_string_lossy().ends_with(".tar"));
-    let unpack = |archive: PathBuf| {
-        let workspace = Workspace::new();
-        let status = Command::new("tar")
-            .arg("-xf")
-            .arg(&archive)
-            .current_dir(&workspace.0)
-            .status();
-        assert!(status.unwrap().success(), "cannot unpack {}", archive.display());
-        workspace
-    };
-    let releases: Vec<Workspace> = archives.map(unpack).collect();
+    let releases: Vec<Workspace> = archives.map(|it| unpack_archive(&it)).collect();
     assert!(!releases.is_empty(), "no archive in {}", directory.display());
     releases
 }
@@ -48,22 +47,22 @@ fn only(release: &Workspace, directory: &str) -> String {
     format!("{directory}/{}", entry.file_name().display())
 }
 
+/// The options that were renamed. CHANGELOG.md lists their replacements.
+const REMOVED: [&str; 7] = ["claim", "only", "repeat", "sights", "threads", "times", "whole"];
+
 /// Each line of `flags` is a command, followed by one of its flags or by nothing.
 fn assert_flags_exist(flags: &str) {
     assert!(flags.lines().count() > 200, "{flags}");
-    let mut cli = Cli::command();
-    cli.build();
+    let mut helps = BTreeMap::new();
     for line in flags.lines().filter(|line| *line != "-") {
-        let (words, flag) = line.split_once("--").unwrap_or((line, "help"));
-        let command = words
-            .split_whitespace()
-            .try_fold(&cli, clap::Command::find_subcommand);
-        let mut arguments = command.into_iter().flat_map(clap::Command::get_arguments);
-        let is_flag = |argument: &clap::Arg| {
-            argument.get_long() == Some(flag)
-                || argument.get_all_aliases().unwrap_or_default().contains(&flag)
-        };
-        assert!(arguments.any(is_flag), "`{line}` no longer exists");
+        let (command, flag) = line.split_once("--").unwrap_or((line, "help"));
+        let help = helps.entry(command.trim()).or_insert_with(|| {
+            let words = Vec::from_iter(command.split_whitespace().chain(["--help"]));
+            support::said(&support::output(&words))
+        });
+        let mut words = help.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
+        let exists = words.any(|word| word.strip_prefix("--") == Some(flag));
+        assert_eq!(exists, !REMOVED.contains(&flag), "{line}");
     }
 }
 

@@ -1,15 +1,13 @@
-//! Checks the manual against the program: the bundled files, links, commands and configuration keys.
+//! Checks the manual against the program: the bundled files, links and configuration keys.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::support::markdown::{prose, spans};
 use crate::support::{self, said};
-use clap::error::ErrorKind;
-use clap::{CommandFactory as _, Parser as _};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use splitbrain::cli::Cli;
 use splitbrain_studies::campaign::file::CampaignFile;
 use splitbrain_systems::{SCHEMA, SystemSpec};
 
@@ -53,7 +51,11 @@ fn the_program_brings_its_manual_along() {
         // A crate that needs the repository, and that `cargo package` omits.
         .filter(|name| !name.starts_with("examples/extension"))
         .collect();
-    assert_eq!(files(&folder), expected, "harness/src/main.rs lists the files");
+    assert_eq!(
+        files(&folder),
+        expected,
+        "harness/src/cli/manual/mod.rs lists the files"
+    );
     for name in expected {
         assert!(
             fs::read(folder.join(&name)).unwrap() == fs::read(manual.join(&name)).unwrap(),
@@ -75,22 +77,6 @@ fn pages() -> Vec<(PathBuf, String)> {
             (name, page)
         })
         .collect()
-}
-
-/// The fenced code blocks of a page, as language and text.
-pub(crate) fn blocks(page: &str) -> Vec<(&str, &str)> {
-    let inside = page.split("```").skip(1).step_by(2);
-    inside.filter_map(|block| block.split_once('\n')).collect()
-}
-
-/// A page without its fenced code blocks.
-fn prose(page: &str) -> String {
-    page.split("```").step_by(2).collect()
-}
-
-/// The code spans of a text without fenced blocks.
-fn spans(text: &str) -> impl Iterator<Item = &str> {
-    text.split('`').skip(1).step_by(2)
 }
 
 /// The anchors that GitHub derives from the headings of a page.
@@ -153,85 +139,6 @@ fn the_readme_links_to_every_page() {
             "add {} to the table in README.md",
             name.display()
         );
-    }
-}
-
-/// The pages that are not generated from the program's own help.
-fn written_pages() -> Vec<(PathBuf, String)> {
-    let mut pages = pages();
-    pages.retain(|(name, _)| !name.ends_with("cli.md"));
-    pages
-}
-
-/// The `splitbrain` commands of a shell script, without comments and redirections.
-fn commands(script: &str) -> Vec<String> {
-    script
-        .replace("\\\n", " ")
-        .lines()
-        .filter_map(|line| line.split(['#', '>']).next())
-        .flat_map(|line| line.split(['|', '&']))
-        .map(str::trim)
-        .filter(|command| command.starts_with("splitbrain "))
-        .map(str::to_owned)
-        .collect()
-}
-
-#[test]
-fn every_command_parses() {
-    let mut checked = 0;
-    for (name, page) in written_pages() {
-        let scripts = blocks(&page)
-            .into_iter()
-            .filter(|(language, _)| matches!(*language, "sh" | "yaml"));
-        let in_blocks = scripts.flat_map(|(_, script)| commands(script));
-        let text = prose(&page);
-        let in_prose = spans(&text).flat_map(commands);
-        let all = in_blocks
-            .map(|command| (command, false))
-            .chain(in_prose.map(|command| (command, true)));
-        for (command, is_prose) in all {
-            if let Err(error) = Cli::try_parse_from(command.split_whitespace()) {
-                // A sentence can name a command without its arguments.
-                let is_incomplete = matches!(
-                    error.kind(),
-                    ErrorKind::MissingRequiredArgument | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
-                );
-                assert!(
-                    is_prose && is_incomplete,
-                    "{}: {command}\n{error}",
-                    name.display()
-                );
-            }
-            checked += 1;
-        }
-    }
-    assert!(checked > 50, "only {checked} commands were found");
-}
-
-/// The long options of a command and its subcommands, including aliases.
-fn long_options(command: &clap::Command) -> BTreeSet<String> {
-    let mut options: BTreeSet<String> = command.get_subcommands().flat_map(long_options).collect();
-    for argument in command.get_arguments() {
-        options.extend(argument.get_long().map(str::to_owned));
-        let aliases = argument.get_all_aliases().unwrap_or_default();
-        options.extend(aliases.into_iter().map(str::to_owned));
-    }
-    options
-}
-
-#[test]
-fn every_option_mentioned_exists() {
-    let known = long_options(&Cli::command());
-    for (name, page) in written_pages() {
-        let text = prose(&page);
-        for option in spans(&text).filter_map(|span| span.strip_prefix("--")) {
-            let option = option.split([' ', '=']).next().unwrap();
-            assert!(
-                known.contains(option),
-                "{}: no command has --{option}",
-                name.display()
-            );
-        }
     }
 }
 

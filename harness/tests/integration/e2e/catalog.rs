@@ -4,7 +4,7 @@
 mod exclusive {
     use splitbrain::results::EndedNode;
 
-    use crate::docs::blocks;
+    use crate::support::markdown::blocks;
     use crate::support::{Workspace, assert_contains, concurrently, said};
 
     /// Each system, and the node to stop. Asynchronous replication may lose writes when the leader is killed.

@@ -1,7 +1,7 @@
 //! Follows the tutorial.
 
-use crate::docs::blocks;
 use crate::support::Workspace;
+use crate::support::markdown::blocks;
 
 /// Makes the change that a block of `-`, `+` and unmarked lines shows.
 fn change(text: &str, diff: &str) -> String {

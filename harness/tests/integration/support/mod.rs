@@ -2,6 +2,8 @@
 
 #![allow(unreachable_pub, reason = "a module of a test binary")]
 
+pub mod markdown;
+
 use std::fs;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
