@@ -130,7 +130,7 @@ fn released_flags_exist_and_stored_files_open() {
 }
 
 #[test]
-#[ignore = "needs ../shared; run make test-systems"]
+#[ignore = "needs ../shared; run make test-smoke"]
 fn the_full_size_samples_of_every_release_open() {
     let directory =
         std::env::var_os("SPLITBRAIN_RELEASED").map_or(repository("../shared/released"), PathBuf::from);
@@ -158,7 +158,7 @@ mod e2e {
             let old = only(&release, "store/clean");
             // `failover_ms` needs a failover. The stored schedule names a node that may not lead in this run.
             release.hold_until_failover();
-            release.expect("run --config options.toml --schedule faults.toml --sights", 0);
+            release.expect("run --config options.toml --schedule faults.toml --coverage", 0);
             for file in ["results.json", "test.json", "sights.json"] {
                 let [before, after] = [&old, "store/latest"].map(|run| {
                     let mut fields = BTreeSet::new();

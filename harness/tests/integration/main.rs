@@ -16,6 +16,7 @@ mod pages_and_exports;
 mod serve;
 mod servers;
 mod simulate;
+mod snapshots;
 mod support;
 mod system_files;
 mod weak_models;
