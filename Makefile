@@ -1,5 +1,5 @@
 # Development tasks. Each target installs its own prerequisites.
-.PHONY: help demo test test-exhaustive test-systems test-slow known-bugs setup tools host build build-arm64 package book lint deny
+.PHONY: help demo test test-smoke test-exhaustive test-systems test-slow known-bugs setup tools host build build-arm64 package book lint deny
 .PHONY: bench bench-field bench-nightly bench-branches bench-hunt bench-table agree fuzz
 
 # Make would expand a `$` in this regular expression.
@@ -12,9 +12,10 @@ export CARGO_TARGET_DIR := $(or $(configured),target)
 help:
 	@echo 'make demo            compare Raft and ZAB under the same faults'
 	@echo 'make test            run the tests to pass before every commit'
+	@echo 'make test-smoke      test each driver against one real server, and open released data'
 	@echo 'make test-exhaustive run the defect matrix and the long randomized tests'
 	@echo 'make test-systems    install real servers, Chromium and Slurm, and test them'
-	@echo 'make test-slow       run both of these at once, as CI does'
+	@echo 'make test-slow       run the previous two at once'
 	@echo 'make known-bugs      reproduce every known bug (BUGS selects some)'
 	@echo 'make build           build target/release/splitbrain'
 	@echo 'make build-arm64     cross-compile target/arm64/splitbrain'
@@ -58,6 +59,10 @@ demo: host
 
 test: host
 	@scripts/test quick
+
+test-smoke: host
+	@scripts/setup-systems --smoke
+	@scripts/test smoke
 
 test-exhaustive: host
 	@scripts/test exhaustive

@@ -1,4 +1,4 @@
-# The checks of a pull request, which the release workflow also runs. Real servers and slow tests are left to .ci/run.
+# The checks of a pull request, which the release workflow also runs. Real servers and slow tests are left to .ci/.
 name: ci
 
 on:

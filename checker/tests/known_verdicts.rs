@@ -21,7 +21,7 @@ fn the_projects_own_histories() {
 }
 
 #[test]
-#[ignore = "needs Porcupine's histories in ../shared; run make test-systems"]
+#[ignore = "needs Porcupine's histories in ../shared; run make test-smoke"]
 fn porcupines_histories() {
     let shared = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
     let directory = std::env::var_os("SPLITBRAIN_HISTORIES").map_or_else(shared, PathBuf::from);

@@ -1,4 +1,4 @@
-//! Short runs of the real servers, at least one for each driver.
+//! Short runs of the real servers. `make test-smoke` has one with a fault for each driver.
 
 use crate::support::{Workspace, assert_contains};
 
@@ -18,7 +18,7 @@ fn passes(options: &str, faults: &[&str], seconds: u32) {
 }
 
 #[test]
-#[ignore = "needs etcd; run make test-systems"]
+#[ignore = "needs etcd; run make test-smoke"]
 fn etcd_passes_through_a_failover() {
     passes(
         "etcd --nodes 3",
@@ -43,7 +43,7 @@ fn etcd_survives_a_power_failure() {
 
 /// One fault per run: before 3.8.5, a fault during synchronization with the leader may lose writes (ZOOKEEPER-4643).
 #[test]
-#[ignore = "needs ZooKeeper; run make test-systems"]
+#[ignore = "needs ZooKeeper; run make test-smoke"]
 fn zookeeper_passes_through_a_failover() {
     passes("zookeeper --nodes 3", &["kill primaries 1s 5s"], 12);
     for workload in ["bank", "queue"] {
@@ -52,13 +52,13 @@ fn zookeeper_passes_through_a_failover() {
 }
 
 #[test]
-#[ignore = "needs NATS; run make test-systems"]
+#[ignore = "needs NATS; run make test-smoke"]
 fn nats_passes_with_a_paused_server() {
     passes("nats --nodes 3", &["pause named 1s 2s n2"], 6);
 }
 
 #[test]
-#[ignore = "needs PostgreSQL; run make test-systems"]
+#[ignore = "needs PostgreSQL; run make test-smoke"]
 fn postgresql_passes_with_a_standby() {
     let options = "postgresql --observers 1 --read-mode repeatable-read,standby";
     passes(options, &["kill named 1s 2s n1", "pause named 3s 4s n2"], 8);
@@ -97,7 +97,7 @@ fn postgresql_commits_overlap_unless_they_are_exclusive() {
 #[test]
 #[ignore = "needs PostgreSQL; run make test-systems"]
 fn postgresql_repeatable_read_is_not_serializable() {
-    let line = "run postgresql --nemesis none --read-mode repeatable-read --claim serializable --keys 3 --stop-on-violation";
+    let line = "run postgresql --nemesis none --read-mode repeatable-read --consistency serializable --keys 3 --stop-on-violation";
     assert_contains(&Workspace::new().expect(line, 1), &["G2-item"]);
 }
 
@@ -111,9 +111,69 @@ fn mariadb_passes_all_workloads() {
 
 /// When n1 is back, the members of a later primary component are killed. Galera does not recover from that by itself.
 #[test]
-#[ignore = "needs Galera; run make test-systems"]
+#[ignore = "needs Galera; run make test-smoke"]
 fn galera_recovers_all_commits_after_staggered_kills() {
     // Long-lived keys are read again after the outage.
     let options = "galera --keys 20 --ops-per-key 10000 --option innodb_snapshot_isolation=1";
     passes(options, &["kill named 1s 5s n1", "kill named 5200ms 6s n2 n3"], 8);
+}
+
+/// Asserts that a system passes while a fault affects one of its replicas. Asynchronous replication may lose writes when
+/// the leader is killed.
+fn survives(system: &str, options: &str, kind: &str, target: &str) {
+    let workspace = Workspace::with_faults(&[&format!("{kind} one 1s 2s")]);
+    let trigger = format!("at = {{ event = 'now', target = '{target}' }}");
+    workspace.write("faults.toml", &(workspace.read("faults.toml") + &trigger));
+    let load = "--schedule faults.toml --rate 100 --time-limit 6s --seed 1";
+    workspace.expect(&format!("run {system} {load} {options}"), 0);
+    let results = workspace.results();
+    assert!(results.nodes.len() > 2 && results.faults.len() == 1, "{system}");
+}
+
+/// A pass needs ten successful operations of each kind, and the default mix has few compare-and-sets.
+const EVEN_MIX: &str = "--mix read=1,write=1,cas=1";
+
+/// Defines a test for each system of the catalog that Splitbrain downloads.
+macro_rules! outages {
+    ($($(#[$attribute:meta])* $test:ident: $system:literal, $options:expr, $kind:literal, $target:literal;)*) => {
+        const OUTAGES: &[&str] = &[$($system),*];
+        $(
+            #[test]
+            $(#[$attribute])*
+            fn $test() {
+                survives($system, $options, $kind, $target);
+            }
+        )*
+    };
+}
+
+outages! {
+    #[ignore = "needs conda-forge; run make test-smoke"]
+    consul_survives_an_outage: "consul", &format!("--option raft_multiplier=1 {EVEN_MIX}"), "kill", "follower";
+    #[ignore = "needs conda-forge; run make test-smoke"]
+    mongodb_survives_an_outage: "mongodb", EVEN_MIX, "kill", "follower";
+    #[ignore = "needs conda-forge; run make test-smoke"]
+    rabbitmq_survives_an_outage: "rabbitmq", "", "kill", "n3";
+    #[ignore = "needs conda-forge; run make test-smoke"]
+    seaweedfs_survives_an_outage: "seaweedfs", EVEN_MIX, "kill", "follower";
+    #[ignore = "needs conda-forge; run make test-smoke"]
+    valkey_sentinel_survives_an_outage: "valkey-sentinel", EVEN_MIX, "kill", "n3";
+    #[ignore = "needs conda-forge; run make test-systems"]
+    valkey_cluster_survives_an_outage: "valkey-cluster", EVEN_MIX, "kill", "n6";
+    // Transactions can meet a race in PostgreSQL; see docs/systems/findings.md.
+    #[ignore = "needs conda-forge and PyPI; run make test-systems"]
+    patroni_survives_an_outage: "patroni", "--workload set", "kill", "follower";
+    // It is not linearizable; see docs/systems/findings.md. A killed server may hold the lock of an object, which then
+    // cannot be read for a minute.
+    #[ignore = "needs conda-forge; run make test-systems"]
+    minio_survives_an_outage: "minio", &format!("--consistency legal {EVEN_MIX}"), "pause", "n4";
+}
+
+#[test]
+fn every_downloaded_system_has_an_outage_test() {
+    // The tests above have those with a `[server]`, and `groups` has the sharded one.
+    for (name, text) in splitbrain_systems::CATALOG {
+        let is_tested = OUTAGES.contains(name) || text.contains("[server]") || *name == "mongodb-sharded";
+        assert!(is_tested, "add {name} to `outages!`");
+    }
 }

@@ -7,52 +7,6 @@ mod exclusive {
     use crate::support::markdown::blocks;
     use crate::support::{Workspace, assert_contains, concurrently, said};
 
-    /// Each system, and the node to stop. Asynchronous replication may lose writes when the leader is killed.
-    const CATALOG: [(&str, &str); 8] = [
-        ("rabbitmq", "n3"),
-        ("patroni", "follower"),
-        ("mongodb", "follower"),
-        ("seaweedfs", "follower"),
-        // It is not linearizable; see docs/systems/findings.md.
-        ("minio --claim legal", "n4"),
-        ("consul --option raft_multiplier=1", "follower"),
-        ("valkey-cluster", "n6"),
-        ("valkey-sentinel", "n3"),
-    ];
-
-    #[test]
-    #[ignore = "needs conda-forge and PyPI; run make test-systems"]
-    fn every_catalog_system_survives_the_outage_of_a_replica() {
-        // `servers` and `groups` test the others.
-        let listed = splitbrain_systems::CATALOG
-            .iter()
-            .filter(|(name, text)| !text.contains("[server]") && *name != "mongodb-sharded")
-            .count();
-        assert_eq!(CATALOG.len(), listed, "add the new system to this test");
-        concurrently(2, &CATALOG, |(system, target)| {
-            // A killed MinIO server may hold the lock of an object, which then cannot be read for a minute.
-            let kind = if system.starts_with("minio") {
-                "pause"
-            } else {
-                "kill"
-            };
-            let workspace = Workspace::with_faults(&[&format!("{kind} one 1s 2s")]);
-            let trigger = format!("at = {{ event = 'now', target = '{target}' }}");
-            workspace.write("faults.toml", &(workspace.read("faults.toml") + &trigger));
-            // A pass needs ten successful operations of each kind, and the default mix has few compare-and-sets.
-            let mix = match *system {
-                "rabbitmq" => "",
-                // Transactions can meet a race in PostgreSQL; see docs/systems/findings.md.
-                "patroni" => "--workload set",
-                _ => "--mix read=1,write=1,cas=1",
-            };
-            let options = "--schedule faults.toml --rate 100 --time-limit 6s --seed 1";
-            workspace.expect(&format!("run {system} {options} {mix}"), 0);
-            let results = workspace.results();
-            assert!(results.nodes.len() > 2 && results.faults.len() == 1, "{system}");
-        });
-    }
-
     #[test]
     #[ignore = "needs etcd, ZooKeeper, NATS and conda-forge; run make test-systems"]
     fn a_node_is_replaced_in_every_system_with_membership() {

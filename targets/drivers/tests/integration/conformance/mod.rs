@@ -60,23 +60,23 @@ suite! {
     http: HTTP,
     json_lines: JSON_LINES,
     s3: S3,
-    #[ignore = "needs python3; run make test-systems"]
+    #[ignore = "needs python3; run make test-smoke"]
     command: COMMAND,
-    #[ignore = "needs python3; run make test-systems"]
+    #[ignore = "needs python3; run make test-smoke"]
     python_workload: PYTHON_WORKLOAD,
-    #[ignore = "needs etcd; run make test-systems"]
+    #[ignore = "needs etcd; run make test-smoke"]
     etcd: ETCD,
-    #[ignore = "needs MongoDB; run make test-systems"]
+    #[ignore = "needs MongoDB; run make test-smoke"]
     mongodb: MONGODB,
-    #[ignore = "needs MariaDB; run make test-systems"]
+    #[ignore = "needs MariaDB; run make test-smoke"]
     mysql: MYSQL,
-    #[ignore = "needs NATS; run make test-systems"]
+    #[ignore = "needs NATS; run make test-smoke"]
     nats: NATS,
-    #[ignore = "needs PostgreSQL; run make test-systems"]
+    #[ignore = "needs PostgreSQL; run make test-smoke"]
     postgres: POSTGRES,
-    #[ignore = "needs Valkey; run make test-systems"]
+    #[ignore = "needs Valkey; run make test-smoke"]
     resp: RESP,
-    #[ignore = "needs ZooKeeper; run make test-systems"]
+    #[ignore = "needs ZooKeeper; run make test-smoke"]
     zookeeper: ZOOKEEPER,
 }
 

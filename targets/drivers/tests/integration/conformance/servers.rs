@@ -106,7 +106,7 @@ impl Running {
             && let Some(status) = child.try_wait().unwrap()
         {
             let log = fs::read_to_string(dir.join(LOG)).unwrap();
-            panic!("the server exited ({status}); if it is not installed, run make test-systems\n{log}");
+            panic!("the server exited ({status}); if it is not installed, run make test-smoke\n{log}");
         }
     }
 }
