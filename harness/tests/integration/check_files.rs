@@ -275,7 +275,7 @@ fn a_history_that_does_not_fit_into_memory_does_not_keep_others_from_being_judge
     fs::write(&large, WRITE_AND_READ.repeat(100_000)).unwrap();
     let mut command = std::process::Command::new("sh");
     let limited = format!(
-        "ulimit -v 130000; exec {} check --json --threads 1 \"$@\"",
+        "ulimit -v 130000; exec {} check --json --jobs 1 \"$@\"",
         env!("CARGO_BIN_EXE_splitbrain")
     );
     command.args(["-c", &limited, "sh"]).args([&large, &small]);

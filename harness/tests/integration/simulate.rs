@@ -110,7 +110,7 @@ fn every_workload_detects_its_mutant() {
         if mutant.args.iter().any(|arg| arg.starts_with("--workload")) {
             simulate(
                 &format!(
-                    "--mutant raft/{} {} --seeds 0..40 --threads 1",
+                    "--mutant raft/{} {} --seeds 0..40 --jobs 1",
                     mutant.name,
                     mutant.args.join(" ")
                 ),
@@ -155,8 +155,8 @@ fn registers_in_kv_and_znodes_are_simulated_and_their_other_workloads_refused() 
     }
     for broken in [
         "simulate --mutant kv/compare-older",
-        "simulate kv --read-mode serializable --claim linearizable",
-        "simulate znodes --read-mode local --claim linearizable",
+        "simulate kv --read-mode serializable --consistency linearizable",
+        "simulate znodes --read-mode local --consistency linearizable",
     ] {
         assert_eq!(code(broken).0, Some(1), "{broken}");
     }
@@ -219,7 +219,7 @@ fn simulate(options: &str, code: i32) -> serde_json::Value {
 
 /// Asserts that some seed shows the read mode `weak` not to be linearizable, and that `strong` passes with that seed.
 fn only_one_is_linearizable(options: &str, weak: &str, strong: &str) {
-    let options = format!("{options} --claim linearizable --read-mode");
+    let options = format!("{options} --consistency linearizable --read-mode");
     let caught = simulate(&format!("{options} {weak} --seeds 0..300"), 1)["caught"].take();
     assert_eq!(caught["anomaly"], "not linearizable", "{caught}");
     simulate(&format!("{options} {strong} --seeds {}", caught["seed"]), 0);
@@ -297,13 +297,16 @@ fn bad_options_are_refused() {
             &["--workload", "set", "--read-mode", "leader-local"],
             "cannot check",
         ),
-        (&["--workload", "log", "--claim", "linearizable"], "own-rule"),
+        (
+            &["--workload", "log", "--consistency", "linearizable"],
+            "own-rule",
+        ),
         (&["--observers", "1"], "does not support observers"),
         (
             &["--system", "zab", "--read-mode", "observer-local"],
             "reads from observers",
         ),
-        (&["--claim", "perfect"], "unknown consistency model"),
+        (&["--consistency", "perfect"], "unknown consistency model"),
         (&["--system", "roft"], "known: raft"),
         (&["--mutant", "raft/none"], "unknown mutant"),
         (&["--seeds", "5..1"], "contains no seed"),
@@ -412,7 +415,7 @@ fn a_kept_run_that_somebody_has_spoilt_is_refused() {
 #[test]
 fn correct_protocols_pass_guided_seeds_at_the_low_rate_of_a_search() {
     for system in ["raft", "zab", "paxos"] {
-        let line = format!("simulate --system {system} --guided --rate 50 --threads 1 --seeds 0..15");
+        let line = format!("simulate --system {system} --guided --rate 50 --jobs 1 --seeds 0..15");
         let output = splitbrain(&line.split(' ').collect::<Vec<_>>());
         let said = support::said(&output);
         assert!(
@@ -425,7 +428,7 @@ fn correct_protocols_pass_guided_seeds_at_the_low_rate_of_a_search() {
 #[test]
 fn a_seed_that_guidance_found_fails_again_without_it() {
     let caught = simulate(
-        "--mutant raft/term-not-persisted --rate 50 --guided --threads 1 --seeds 0..100",
+        "--mutant raft/term-not-persisted --rate 50 --guided --jobs 1 --seeds 0..100",
         1,
     )["caught"]
         .take();

@@ -309,7 +309,7 @@ mod tests {
             .collect();
         assert_eq!(stale, expected);
 
-        let overridden = judged(&history, "--claim linearizable");
+        let overridden = judged(&history, "--consistency linearizable");
         assert_eq!(verdicts(&overridden), [Valid, Invalid]);
         let counterexample = overridden.counterexample.unwrap();
         assert_eq!(
@@ -333,7 +333,7 @@ mod tests {
         assert!(own.claims[0].lacks_operations);
         assert_eq!(own.claims[0].strongest_model, None);
         assert_eq!(
-            verdicts(&judged(&history, "--claim linearizable")),
+            verdicts(&judged(&history, "--consistency linearizable")),
             [Unknown, Invalid]
         );
     }
@@ -342,11 +342,14 @@ mod tests {
     fn a_session_claim_is_decided_without_versions() {
         let mut history = history_with_stale_reads(OK_OPS_MIN);
         history.ops.iter_mut().for_each(|op| op.version = None);
-        assert_eq!(verdicts(&judged(&history, "--claim session")), [Valid, Valid]);
+        assert_eq!(
+            verdicts(&judged(&history, "--consistency session")),
+            [Valid, Valid]
+        );
         // The writer misses its own write.
         let last = history.ops.len() - 1;
         history.ops[last].process = ProcessId(0);
-        let checked = judged(&history, "--claim session");
+        let checked = judged(&history, "--consistency session");
         assert_eq!(verdicts(&checked), [Valid, Invalid]);
         let shown = checked.counterexample.unwrap().ops;
         assert_eq!(Vec::from_iter(shown.iter().map(|op| op.index)), [0, last as u64]);

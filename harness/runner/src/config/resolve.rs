@@ -504,12 +504,17 @@ mod tests {
                 .contains("or check it anyway with --consistency"),
             "{failure}"
         );
-        assert!(lease(&format!("{run} clock --read-mode lease --claim linearizable")).unwrap());
+        assert!(
+            lease(&format!(
+                "{run} clock --read-mode lease --consistency linearizable"
+            ))
+            .unwrap()
+        );
     }
 
     #[test]
     fn a_claim_is_overridden_only_where_it_differs() {
-        let test = test("splitbrain run --read-mode log,leader-local --claim linearizable");
+        let test = test("splitbrain run --read-mode log,leader-local --consistency linearizable");
         let overridden: Vec<bool> = test.read_modes.iter().map(|mode| mode.claim_overridden).collect();
         assert_eq!(overridden, [false, true]);
     }
@@ -533,7 +538,7 @@ mod tests {
     fn a_test_survives_its_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("test.json");
-        let test = test("splitbrain run --nemesis partition --rate 10 --claim linearizable");
+        let test = test("splitbrain run --nemesis partition --rate 10 --consistency linearizable");
         std::fs::write(&path, test.to_json()).unwrap();
         assert_eq!(Test::read(&path).unwrap(), test);
     }
@@ -542,7 +547,7 @@ mod tests {
     fn a_claim_per_connection_is_stored_with_its_read_mode() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("test.json");
-        let test = test("splitbrain run --system zab --read-mode local --claim session-per-connection");
+        let test = test("splitbrain run --system zab --read-mode local --consistency session-per-connection");
         assert!(test.read_modes[0].per_connection);
         let json: serde_json::Value = serde_json::from_str(&test.to_json()).unwrap();
         assert_eq!(json["read_modes"][0]["per_connection"], true);

@@ -1,4 +1,4 @@
-//! Listening to the nodes of a run, where `--sights` asks for it, and writing down what came of it.
+//! Listening to the nodes of a run, where `--coverage` asks for it, and writing down what came of it.
 
 use std::io;
 

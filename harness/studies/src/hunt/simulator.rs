@@ -70,7 +70,7 @@ impl Simulators {
         for rate in RATES {
             let mut command = this_program()?;
             command.args(["simulate", "--json", "--system", system]);
-            command.args([format!("--rate={rate}"), format!("--threads={threads}")]);
+            command.args([format!("--rate={rate}"), format!("--jobs={threads}")]);
             command.args(is_guided.then_some("--guided"));
             command.arg(format!("--seeds={seed}..{}", seed.saturating_add(SEEDS)));
             command.args(nodes.map(|nodes| format!("--nodes={nodes}")));

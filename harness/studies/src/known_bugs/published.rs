@@ -145,7 +145,7 @@ pub const KNOWN_BUGS: &[KnownBug] = &[
         // One client for each node, so that none meets another at its own.
         options: &[
             "--read-mode=repeatable-read",
-            "--claim=cursor-stability",
+            "--consistency=cursor-stability",
             "--nemesis=none",
             "--concurrency=3",
             "--readers=0",
@@ -167,7 +167,7 @@ pub const KNOWN_BUGS: &[KnownBug] = &[
         breaks: "a transaction misses an earlier commit on another node (a stale read), unless wsrep_sync_wait is set",
         report: "https://jepsen.io/analyses/mariadb-galera-cluster-12.1.2",
         options: &[
-            "--claim=strong-read-atomic",
+            "--consistency=strong-read-atomic",
             "--nemesis=delay:all-links",
             "--keys=4",
             "--time-limit=15s",
@@ -447,7 +447,7 @@ pub const KNOWN_BUGS: &[KnownBug] = &[
         ],
         faults: Some(include_str!("schedules/zookeeper-1675.toml")),
         kinds: &[FindingKind::Violation],
-        affected_by: &["--read-mode=sync-local", "--claim=linearizable"],
+        affected_by: &["--read-mode=sync-local", "--consistency=linearizable"],
         remedy: &["--read-mode=quorum"],
     },
     KnownBug {

@@ -223,7 +223,7 @@ impl MutantsOptions {
                 targets.push(target(Some(*mutant), Venue::Simulator, None));
                 continue;
             }
-            if mutant.args.iter().any(|arg| arg.starts_with("--claim")) {
+            if mutant.args.iter().any(|arg| arg.starts_with("--consistency")) {
                 targets.push(Target {
                     control_of: Some(*mutant),
                     ..target(None, mutant.venue, Some(mutant.nemesis))

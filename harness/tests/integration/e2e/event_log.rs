@@ -33,7 +33,7 @@ fn entries(workspace: &Workspace, options: &str) -> Vec<Entry> {
 fn a_stale_read_is_explained_by_the_fault_before_it() {
     let workspace = Workspace::with_faults(&["partition isolated-leader 1s 4s", "pause one 5s 5500ms"]);
     let options =
-        "--read-mode leader-local --claim linearizable --option leader-quorum-timeout-ms=2500 --keys 2";
+        "--read-mode leader-local --consistency linearizable --option leader-quorum-timeout-ms=2500 --keys 2";
     let (results, output) = workspace.run(&format!("{options} --schedule faults.toml --time-limit 6s"), 1);
     let cause: Cause = serde_json::from_str(&workspace.read("store/latest/cause.json")).unwrap();
     let with = |source| {

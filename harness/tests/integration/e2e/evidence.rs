@@ -85,7 +85,7 @@ fn a_store_that_keeps_nothing_does_not_pass() {
     let system = System::new("keeps-nothing", "", "");
     for (options, text) in [
         ("--workload log", "no final poll returned"),
-        ("--claim legal", "no any read returned"),
+        ("--consistency legal", "no any read returned"),
     ] {
         let results = system.run(&format!("{ONE_NODE} {options}"), 3, &[text]);
         assert_eq!(unmet(&results), ["writes-read-back"]);
@@ -112,7 +112,7 @@ fn a_missing_failover_is_reported_and_required_only_if_the_file_promises_one() {
 /// No election can end within 3 s, and no default fault lasts that long.
 #[test]
 fn the_leader_is_isolated_until_a_slow_system_has_failed_over() {
-    let options = "--read-mode leader-local --claim linearizable --nemesis partition --keys 5 --stop-on-violation \
+    let options = "--read-mode leader-local --consistency linearizable --nemesis partition --keys 5 --stop-on-violation \
                    --option election-timeout-ms=3000 --option leader-quorum-timeout-ms=600000";
     let (results, output) = Workspace::new().run(options, 1);
     let isolation = results.faults[0].in_force_ns();

@@ -77,7 +77,7 @@ fn only_lin_kv_is_linearizable() {
             "read is not linearizable",
         ),
         (
-            "--option service=lww-kv --claim legal --seed 2 --time-limit 3s",
+            "--option service=lww-kv --consistency legal --seed 2 --time-limit 3s",
             0,
             "the claim held",
         ),

@@ -174,7 +174,7 @@ fn what_is_no_failed_run_is_refused_with_what_to_do() {
     }
     let run = made_up(&root, "options", RunVerdict::Violation);
     let run = run.to_str().unwrap();
-    refused(&[run, "--times", "0"], &["--runs must be more than 0"]);
+    refused(&[run, "--runs", "0"], &["--runs must be more than 0"]);
     refused(&[run, "--time-limit", "0s"], &["--budget must be more than 0"]);
     // Its load alone takes half a minute.
     refused(
@@ -230,7 +230,7 @@ pub(super) fn shrink_to_a_minimal_run() {
         assert_eq!(step.tally.failed, 2, "{step:?}");
     }
     is_a_run_of_its_own(&shrunk);
-    let output = workspace.expect(&format!("repro {} --times 1", shrunk.run.display()), 1);
+    let output = workspace.expect(&format!("repro {} --runs 1", shrunk.run.display()), 1);
     support::assert_contains(&output, &["1 of 1 run reproduced a violation"]);
 }
 

@@ -12,7 +12,7 @@ const MASTER: &[&str] = &["--read-mode=master"];
 const HARMLESS: &str = "reconfigure";
 /// A lock without sequencers. The unmodified system is checked against the same claim, and satisfies it if only
 /// clients fail.
-const UNFENCED: &[&str] = &["--workload=unfenced-lock", "--claim=own-rule"];
+const UNFENCED: &[&str] = &["--workload=unfenced-lock", "--consistency=own-rule"];
 
 const fn simulator(mutant: Mutant, nemesis: &'static str, args: &'static [&'static str]) -> MutantInfo {
     MutantInfo::of(mutant.info(), Venue::Simulator, nemesis, args)

@@ -15,7 +15,7 @@ const FEW_KEYS: &[&str] = &["--keys=3"];
 /// Transfers span accounts on two nodes, so a partial transfer changes the total.
 const BANK: &[&str] = &["--workload=bank"];
 /// Without partitions, 3PC has the guarantees of 2PC and is checked against the same claim.
-const AS_TWO_PHASES: &[&str] = &["--read-mode=locked", "--claim=linearizable"];
+const AS_TWO_PHASES: &[&str] = &["--read-mode=locked", "--consistency=linearizable"];
 
 const fn processes(mutant: Mutant, nemesis: &'static str, args: &'static [&'static str]) -> MutantInfo {
     MutantInfo::of(mutant.info(), Venue::Processes, nemesis, args)

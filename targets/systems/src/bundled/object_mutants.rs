@@ -13,7 +13,7 @@ const MUTANTS: &[MutantInfo] = &[
     // Isolation levels are checked without a search, which would be slow on a history that has no valid order.
     MutantInfo::seen_by(
         Mutant::GreatestWriteWins.info(),
-        &["--workload=rw-register", "--claim=strict-serializable"],
+        &["--workload=rw-register", "--consistency=strict-serializable"],
     ),
     MutantInfo::seen_by(Mutant::TransferInHalves.info(), &["--workload=bank"]),
     MutantInfo::seen_by(Mutant::TokensBeginAnew.info(), &["--workload=lock"]),

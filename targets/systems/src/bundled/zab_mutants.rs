@@ -29,7 +29,7 @@ const FREQUENT_SNAPSHOTS: &[&str] = &[
     "--keys=1000",
 ];
 /// Without a leader change, `sync-local` reads are linearizable.
-const STRICT_SYNC: &[&str] = &["--read-mode=sync-local", "--claim=linearizable"];
+const STRICT_SYNC: &[&str] = &["--read-mode=sync-local", "--consistency=linearizable"];
 
 /// Frequent elections in the smallest cluster.
 const SHORT_KILLS: &[&str] = &["--nodes=3", "--fault-time=200ms-800ms", "--fault-gap=200ms-500ms"];

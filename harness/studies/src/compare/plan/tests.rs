@@ -17,7 +17,7 @@ fn plan(line: &str) -> Result<Plan> {
 #[test]
 fn pairs_have_the_same_seed_schedule_and_load() {
     let plan =
-        plan("--systems raft,raft/majority-as-half --seed 7 --repeat 3 --nodes 3,5 --nemesis partition,kill")
+        plan("--systems raft,raft/majority-as-half --seed 7 --runs 3 --nodes 3,5 --nemesis partition,kill")
             .unwrap();
     assert_eq!(plan.runs.len(), 2 * 3 * 2);
     for pair in plan.runs.chunks_exact(2) {
@@ -63,7 +63,7 @@ fn the_command_of_a_comparison_gives_the_same_comparison() {
         "--systems raft,raft --seed 7",
         "--systems raft --no-scenarios",
         "--systems raft --scenario restart",
-        "--systems raft --read-modes lease,log --nodes 3 --nemesis kill,pause --repeat 2 --seed 1 --name mine",
+        "--systems raft --read-modes lease,log --nodes 3 --nemesis kill,pause --runs 2 --seed 1 --name mine",
         "--systems raft --mix read=1,write=2 --keys 9 --op-timeout 300ms --rate 50 --seed 4 --concurrency 4n",
     ] {
         let first = plan(line).unwrap();
@@ -115,7 +115,7 @@ fn what_cannot_be_compared_is_refused_before_anything_runs() {
         ("--systems raft --nodes 3,3", "names 3 twice"),
         ("--systems raft --nodes 0", "at least 1 is needed"),
         ("--systems raft --observers 1", "none of the systems"),
-        ("--systems raft --repeat 0", "from 1 to"),
+        ("--systems raft --runs 0", "from 1 to"),
         ("--systems raft --nemesis partition --time-limit 1s", "too short"),
         ("--systems raft --name ../up", "cannot name a comparison"),
     ] {
