@@ -112,7 +112,8 @@ pub enum UnknownReason {
 }
 
 /// An algorithm that decides linearizability.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Algorithm {
     /// Gibbons and Korach's zones, for unique values.
     Zones,
@@ -126,11 +127,7 @@ impl Algorithm {
     /// Its name, as in reports.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Zones => "zones",
-            Self::Frontier => "frontier",
-            Self::WingGong => "wing-gong",
-        }
+        self.into()
     }
 }
 

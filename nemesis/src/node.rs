@@ -103,7 +103,21 @@ pub fn majority(count: usize) -> usize {
 }
 
 /// How the targets of a fault are chosen when it is injected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeSet {
     /// One node at random.
@@ -133,14 +147,7 @@ impl NodeSet {
     /// Its name in schedules and reports.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::One => "one",
-            Self::Minority => "minority",
-            Self::Majority => "majority",
-            Self::Primaries => "primaries",
-            Self::All => "all",
-            Self::Named => "named",
-        }
+        self.into()
     }
 
     /// Whether such a set can be chosen from a cluster of `count` nodes, with at least one node in it.
@@ -186,12 +193,6 @@ impl NodeSet {
         };
         chosen.sort_unstable();
         chosen
-    }
-}
-
-impl fmt::Display for NodeSet {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

@@ -196,7 +196,10 @@ pub struct Step {
 }
 
 /// A rule by which one operation precedes another. The module documentation has the details.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 #[serde(rename_all = "kebab-case")]
 pub enum Relation {
     /// It completed before the same process invoked the other.
@@ -215,13 +218,7 @@ impl Relation {
     /// Its name, as in certificates.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Session => "session",
-            Self::RealTime => "real-time",
-            Self::WriteRead => "write-read",
-            Self::ReadWrite => "read-write",
-            Self::WriteWrite => "write-write",
-        }
+        self.into()
     }
 }
 

@@ -30,7 +30,6 @@ mod source;
 mod time_order;
 mod transactions;
 
-use std::fmt;
 use std::fs::File;
 use std::io::{self, BufReader, Cursor, Read};
 use std::path::Path;
@@ -66,7 +65,8 @@ const MAX_BYTES: u64 = 2 << 30;
 const TEXT_PREFIX_BYTES: usize = 64;
 
 /// A history format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::Display, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Format {
     /// Splitbrain's JSON Lines.
@@ -124,22 +124,7 @@ impl Format {
     /// Its name, as on the command line.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Native => "native",
-            Self::JepsenEdn => "jepsen-edn",
-            Self::ElleJson => "elle-json",
-            Self::KnossosLog => "knossos-log",
-            Self::PorcupineKv => "porcupine-kv",
-            Self::Plume => "plume",
-            Self::Dbcop => "dbcop",
-            Self::Cobra => "cobra",
-        }
-    }
-}
-
-impl fmt::Display for Format {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+        self.into()
     }
 }
 

@@ -1,12 +1,25 @@
 //! The consistency models, their names, and the implications between them.
 
-use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
 /// A consistency model for registers. The models form a lattice; see [`Consistency::implies`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Consistency {
@@ -93,22 +106,7 @@ impl Consistency {
     /// Its name, as on the command line and in `results.json`.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Linearizable => "linearizable",
-            Self::Regular => "regular",
-            Self::OrderedSequential => "ordered-sequential",
-            Self::Sequential => "sequential",
-            Self::Prefix => "prefix",
-            Self::Session => "session",
-            Self::SessionPerKey => "session-per-key",
-            Self::MonotonicPerNode => "monotonic-per-node",
-            Self::MonotonicPerLeader => "monotonic-per-leader",
-            Self::MonotonicReads => "monotonic-reads",
-            Self::ReadYourWrites => "read-your-writes",
-            Self::MonotonicWrites => "monotonic-writes",
-            Self::WritesFollowReads => "writes-follow-reads",
-            Self::Legal => "legal",
-        }
+        self.into()
     }
 
     /// A one-line description of its requirements.
@@ -173,12 +171,6 @@ impl Consistency {
     #[must_use]
     pub fn implies(self, weaker: Self) -> bool {
         self == weaker || self.next_weaker().iter().any(|next| next.implies(weaker))
-    }
-}
-
-impl fmt::Display for Consistency {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

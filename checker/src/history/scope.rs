@@ -1,12 +1,24 @@
 //! The scope within which a system's versions are comparable.
 
-use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
 /// How a system numbers its writes, which determines the [versions](super::Version) that can be compared.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    Hash,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum VersionScope {
@@ -31,18 +43,7 @@ impl VersionScope {
     /// Its name, as in files.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::AllKeys => "all-keys",
-            Self::PerKey => "per-key",
-            Self::None => "none",
-            Self::InValues => "in-values",
-        }
-    }
-}
-
-impl fmt::Display for VersionScope {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+        self.into()
     }
 }
 

@@ -1,7 +1,5 @@
 //! The variants of the `cut` fault: partitions that are irregular, intermittent or affect clients.
 
-use std::fmt;
-
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +11,21 @@ use crate::rng;
 const RANDOM_PERCENT: (u64, u64) = (20, 80);
 
 /// The shapes of a cut.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 #[serde(rename_all = "kebab-case")]
 pub enum CutShape {
     /// Separates a random third of the nodes, rounded down but at least one, from the rest.
@@ -41,13 +53,7 @@ impl CutShape {
     /// Its name in schedules and reports.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::MinorityThird => "minority-third",
-            Self::Random => "random",
-            Self::Clients => "clients",
-            Self::Flapping => "flapping",
-            Self::Reset => "reset",
-        }
+        self.into()
     }
 
     /// Whether a cluster of `count` nodes can be cut in this shape.
@@ -95,12 +101,6 @@ impl CutShape {
             Self::Random => random(nodes, rng),
             Self::Clients | Self::Flapping => Grudge::default(),
         }
-    }
-}
-
-impl fmt::Display for CutShape {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

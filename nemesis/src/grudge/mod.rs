@@ -3,11 +3,9 @@
 
 mod cut;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use cut::CutShape;
 pub(crate) use cut::{flapping_links, without_clients};
@@ -123,7 +121,21 @@ impl Grudge {
 }
 
 /// The shapes of a partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    strum::Display,
+    strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 #[serde(rename_all = "kebab-case")]
 pub enum PartitionShape {
     /// Isolates one random node.
@@ -154,14 +166,7 @@ impl PartitionShape {
     /// Its name in schedules and reports.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::One => "one",
-            Self::Halves => "halves",
-            Self::IsolatedLeader => "isolated-leader",
-            Self::MajoritiesRing => "majorities-ring",
-            Self::Bridge => "bridge",
-            Self::OneWay => "one-way",
-        }
+        self.into()
     }
 
     /// Whether a cluster of `count` nodes can be cut in this shape.
@@ -240,12 +245,6 @@ impl PartitionShape {
             }
             Self::OneWay => one_way(&shuffled, rng),
         }
-    }
-}
-
-impl fmt::Display for PartitionShape {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
     }
 }
 

@@ -14,7 +14,8 @@ const SHORT_BODY_BYTES: usize = 40;
 const NAME_BYTES_MAX: usize = 64;
 
 /// What happened to a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Step {
     /// It was sent.
     Send,
@@ -28,11 +29,7 @@ impl Step {
     const ALL: [Self; 3] = [Self::Send, Self::Receive, Self::Drop];
 
     fn name(self) -> &'static str {
-        match self {
-            Self::Send => "send",
-            Self::Receive => "receive",
-            Self::Drop => "drop",
-        }
+        self.into()
     }
 }
 

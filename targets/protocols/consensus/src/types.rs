@@ -64,7 +64,8 @@ pub enum Refusal {
 }
 
 /// A node's role, in protocol-independent terms.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Role {
     /// Follows a leader, or waits for one.
     Follower,
@@ -91,18 +92,13 @@ impl Role {
     /// The role's name in responses and reports.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Follower => "follower",
-            Self::Candidate => "candidate",
-            Self::Leader => "leader",
-            Self::Observer => "observer",
-            Self::Peer => "peer",
-        }
+        self.into()
     }
 }
 
 /// The state transfer that a node is receiving from its leader before it can follow normally.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum CatchUp {
     /// No transfer is in progress.
     #[default]
@@ -120,11 +116,7 @@ impl CatchUp {
     /// The name used in responses.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::None => "none",
-            Self::History => "history",
-            Self::Snapshot => "snapshot",
-        }
+        self.into()
     }
 }
 
