@@ -21,7 +21,6 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
 
-use crate::campaign::planning::fields;
 use crate::campaign::planning::hunts::Searches;
 use crate::campaign::storage::database::relative;
 use crate::catalog;
@@ -161,8 +160,7 @@ impl CampaignFile {
     /// Reads a file.
     ///
     /// # Errors
-    /// [`Failure::Usage`] if it cannot be read or is not a campaign, with the line, and the nearest known key for one that is
-    /// unknown.
+    /// [`Failure::Usage`] if it cannot be read or is not a campaign, with the line.
     pub fn read(path: &Path) -> Result<Self> {
         let fail = |error: &dyn std::fmt::Display| {
             Failure::Usage(format!("cannot use the campaign {}: {error}", path.display()))
@@ -255,10 +253,7 @@ impl CampaignFile {
     pub fn parse(text: &str) -> Result<Self> {
         let usage = |error: toml::de::Error| Failure::Usage(error.to_string().trim_end().to_owned());
         let table: toml::Table = text.parse().map_err(usage)?;
-        let file: Self = toml::from_str(text).map_err(|error| match unknown_key(&table) {
-            Some(unknown) => Failure::Usage(format!("{}{unknown}", line_of(text, &error))),
-            None => usage(error),
-        })?;
+        let file: Self = toml::from_str(text).map_err(usage)?;
         for matrix in tables(&table, "matrix") {
             check_run_options(matrix)?;
         }
@@ -288,43 +283,6 @@ pub fn names_system(path: &Path) -> bool {
 fn tables<'a>(table: &'a toml::Table, name: &str) -> impl Iterator<Item = &'a toml::Table> {
     let tables = table.get(name).and_then(toml::Value::as_array);
     tables.into_iter().flatten().filter_map(toml::Value::as_table)
-}
-
-/// The first unknown key, wherever it is.
-fn unknown_key(table: &toml::Table) -> Option<Failure> {
-    let thresholds = table.get("thresholds").and_then(toml::Value::as_table);
-    // `control` is a hidden option.
-    let elsewhere: Vec<&str> = ELSEWHERE
-        .iter()
-        .map(|(name, _)| *name)
-        .chain(["control"])
-        .collect();
-    let in_matrix = |matrix: &toml::Table| {
-        let run = matrix
-            .get("run")
-            .and_then(toml::Value::as_table)
-            .cloned()
-            .unwrap_or_default();
-
-        fields::unknown_key::<Matrix>("a matrix", matrix, &[])
-            .or_else(|| fields::unknown_key::<TestOptions>("a matrix's run", &run, &elsewhere))
-    };
-    fields::unknown_key::<CampaignFile>("a campaign", table, &[])
-        .or_else(|| fields::unknown_key::<Thresholds>("thresholds", thresholds?, &[]))
-        .or_else(|| tables(table, "matrix").find_map(in_matrix))
-        .or_else(|| {
-            let mut searches = tables(table, "hunt");
-            searches.find_map(|searches| fields::unknown_key::<Searches>("a hunt", searches, &[]))
-        })
-}
-
-/// `line 3: `, where it is known.
-fn line_of(text: &str, error: &toml::de::Error) -> String {
-    error.span().map_or_else(String::new, |span| {
-        let before = &text.as_bytes()[..span.start.min(text.len())];
-        let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-        format!("line {line}: ")
-    })
 }
 
 fn check_run_options(matrix: &toml::Table) -> Result<()> {
@@ -364,22 +322,22 @@ mod tests {
             (
                 "name = \"x\"\nbugdet = \"1h\"",
                 "line 2",
-                "`bugdet`; did you mean `budget`?",
+                "unknown field `bugdet`, expected",
             ),
             (
                 "name = \"x\"\n[[matrix]]\nsystms = [\"raft\"]",
                 "line 3",
-                "key of a matrix `systms`; did you mean `systems`?",
+                "unknown field `systms`, expected",
             ),
             (
                 "name = \"x\"\n[thresholds]\nunknown-percent = 3",
                 "line 3",
-                "key of thresholds `unknown-percent`; did you mean `unknown-percent-max`?",
+                "unknown field `unknown-percent`, expected",
             ),
             (
                 "name = \"x\"\n[[matrix]]\n[matrix.run]\nrat = 3.0",
                 "line 4",
-                "key of a matrix's run `rat`; did you mean `rate`?",
+                "unknown field `rat`, expected",
             ),
         ];
         for (text, line, hint) in cases {

@@ -223,10 +223,7 @@ pub(crate) mod tests {
             ("systems = [\"roft\"]", "did you mean `raft`"),
             ("systems = [\"raft\"]\nnemesis = [\"kil\"]", "did you mean `kill`"),
             ("systems = [\"quorum\"]\nworkloads = [\"lock\"]", "lock"),
-            (
-                "systms = [\"raft\"]",
-                "key of a hunt `systms`; did you mean `systems`",
-            ),
+            ("systms = [\"raft\"]", "unknown field `systms`, expected"),
         ] {
             let message = plan(text, "2026-01-31").unwrap_err().to_string();
             assert!(message.contains(expected), "{text}: {message}");

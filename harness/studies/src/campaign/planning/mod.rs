@@ -1,6 +1,5 @@
 //! From a campaign file to the plan of one nightly run, and its shards.
 
-mod fields;
 pub mod file;
 pub(super) mod hunts;
 mod matrix;
