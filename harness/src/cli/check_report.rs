@@ -31,7 +31,7 @@ pub(super) struct FileReport {
     pub(super) ops: usize,
     pub(super) verdict: ClaimVerdict,
     pub(super) reason: String,
-    /// The observations from which the verdict is derived. The released field `warnings` repeats its limits.
+    /// The observations from which the verdict is derived. The field `warnings` repeats its limits.
     pub(super) assessment: Assessment,
     /// Why the verdict says less than it seems to, a sentence each.
     pub(super) warnings: Vec<String>,

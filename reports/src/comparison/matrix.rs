@@ -112,7 +112,7 @@ impl Cell {
     #[must_use]
     pub fn goes_back(&self) -> bool {
         match self.class() {
-            // Earlier releases also used this name for the reads of different clients.
+            // The name alone does not show that the reads belong to one client.
             Some(AnomalyClass::NonMonotonicReads) => {
                 self.refuted.as_deref().is_some_and(is_session_model)
                     || self.outcome == Outcome::Violation

@@ -228,7 +228,7 @@ pub(super) fn requested_variants(test: &Test) -> Result<Vec<FaultVariant>> {
         if request.scope.is_some() && test.is_external() {
             return Err(Failure::Usage(NO_SCOPES.to_owned()));
         }
-        // Without a scope, the leader is that of the first group. Released tests of a system without any leader get a random node.
+        // Without a scope, the leader is that of the first group. In a system without any leader, it is a random node.
         let has_leader = groups.iter().any(|group| group.has_leader);
         let unscoped = request
             .variants

@@ -35,7 +35,7 @@ pub fn redraw(folder: &RunFolder) -> Result<()> {
     }
     let nemesis = match folder.nemesis().exists() || folder.history().exists() {
         true => read_nemesis(&folder.nemesis())?,
-        // Earlier versions took it from a run that was made smaller. The faults are in the results as well.
+        // The results have the faults too.
         false => {
             output::note(&format!(
                 "note: {} is missing, so the report does not show which node was leader when; `splitbrain \

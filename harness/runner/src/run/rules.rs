@@ -15,7 +15,7 @@ pub(super) struct ClusterRules<'a> {
     pub(super) test: &'a Test,
     pub(super) recorded: &'a Recorded,
     pub(super) assessment: &'a mut Assessment,
-    /// A violated rule is also one of these, as in earlier releases.
+    /// A violated rule is also one of these.
     pub(super) claims: &'a mut Vec<Claim>,
 }
 

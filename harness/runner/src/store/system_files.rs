@@ -76,12 +76,12 @@ fn masked(mut files: Vec<StoredFile>) -> Vec<StoredFile> {
     files
 }
 
-/// The files as they were at the start of a run. Earlier versions did not store them.
+/// The files as they were at the start of a run, if it stored them.
 #[must_use]
 pub fn stored(run: &RunFolder) -> Option<Vec<StoredFile>> {
     let json = fs::read_to_string(run.path().join(STORED)).ok()?;
     let mut files: Vec<StoredFile> = serde_json::from_str(&json).ok()?;
-    // Some earlier versions stored private keys.
+    // A private key must not leave the run, whatever wrote this file.
     for file in &mut files {
         file.text.take_if(|text| has_private_key(text));
     }

@@ -11,7 +11,7 @@ use splitbrain_checker::history::Outcome;
 /// A call. Only one that succeeded has a result.
 #[derive(Serialize)]
 pub(super) struct Op<'a> {
-    /// An all-uppercase name is lowercased, as released programs expect, and `recorded_f` has the original.
+    /// An all-uppercase name is lowercased, and `recorded_f` has the original.
     f: Cow<'a, str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     recorded_f: Option<&'a str>,

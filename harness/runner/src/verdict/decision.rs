@@ -71,7 +71,7 @@ pub(crate) fn byzantine_nodes(faults: &[FaultRecord]) -> usize {
     nodes.collect::<BTreeSet<_>>().len()
 }
 
-/// Makes the claims of unconfirmed findings `unknown`, so that no reader of the released fields takes them for violations.
+/// Makes the claims of unconfirmed findings `unknown`, so that no reader of `claims` takes them for violations.
 pub(crate) fn withhold_claims(assessment: &Assessment, claims: &mut [Claim]) {
     for claim in claims.iter_mut().filter(|it| it.verdict == ClaimVerdict::Invalid) {
         let finding = assessment.findings.iter().find(|it| it.is_about(claim));

@@ -68,7 +68,7 @@ pub fn write(directory: &RunFolder) -> Result<PathBuf> {
         )));
     }
     let stored = system_files::stored(directory);
-    // Earlier releases stored no explanation.
+    // The explanation is derived from the other files.
     if !directory.cause().exists()
         && let Err(failure) = redraw(directory)
     {

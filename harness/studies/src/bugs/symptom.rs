@@ -143,7 +143,7 @@ impl Symptom {
             _ if self.crash_message().is_some() => self.crash_message() == other.crash_message(),
             // The error of lost service depends on which request failed last.
             _ if self.is(FindingKind::Liveness) => self.without_message() == other.without_message(),
-            // Earlier releases recorded no messages.
+            // An unknown message matches any message.
             _ => self == other || *self == other.without_message() || self.without_message() == *other,
         }
     }

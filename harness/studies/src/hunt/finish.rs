@@ -22,14 +22,14 @@ use crate::units::Span;
 /// The results, in the hunt's directory.
 pub(crate) const RECORD: &str = "hunt.json";
 
-/// `hunt.json`. Programs construct [`Record`], so later fields are here.
+/// `hunt.json`: the totals in a [`Record`], and the details of the search.
 #[derive(serde::Serialize)]
 struct Saved<'a> {
     #[serde(flatten)]
     record: &'a Record,
     #[serde(skip_serializing_if = "Option::is_none")]
     build: Option<Build>,
-    /// What all runs observed. `findings` was released for `--keep-going`.
+    /// What all runs observed. `findings` has the bugs of `--keep-going`.
     assessment: &'a Assessment,
     /// Whether a signal ended the hunt. The exit code of a finding hides that.
     interrupted: bool,

@@ -113,7 +113,7 @@ pub(super) fn bugs(directory: &Path, record: &Record, distinct: &[Finding], othe
         .collect()
 }
 
-/// `hunt.json` of an earlier release has no assessment.
+/// The verdict of a hunt, from its totals and the observations of its runs.
 fn verdict(record: &Record, assessment: &Assessment) -> RunVerdict {
     match observed::exit(assessment) {
         _ if record.found.is_some() => RunVerdict::Violation,

@@ -46,7 +46,7 @@ impl KnownBug {
     }
 }
 
-/// Released entries that turned out not to show their bug, each with the reason.
+/// Entries that turned out not to show their bug, each with the reason.
 pub(super) const WITHDRAWN: &[(&str, &str)] = &[(
     "zookeeper-4646",
     "its data loss came from an earlier disk model, which rolled back log truncations that ext4 and XFS keep, and its runs do not \
@@ -110,7 +110,7 @@ pub const KNOWN_BUGS: &[KnownBug] = &[
         remedy: &[],
     },
     KnownBug {
-        // The released name stays, although MDEV-35124 is the task that changed the default, not the bug report.
+        // MDEV-35124 is the task that changed the default, not the bug report.
         id: "mariadb-35124",
         system: "mariadb",
         affected: INSTALLED,

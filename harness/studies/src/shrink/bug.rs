@@ -122,7 +122,7 @@ impl Bug {
             _ if self.identity.is(&found, &single_build()) && (has_claim || !found.symptom.is_vague()) => {
                 true
             }
-            // Earlier releases stored how a node exited, but not its message.
+            // A crash without a message is identified by its exit status.
             Scope::Symptom | Scope::Anomalies if finding.kind == FindingKind::Crash => {
                 !symptom.is_specific()
                     && self

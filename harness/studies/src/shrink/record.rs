@@ -186,7 +186,7 @@ pub struct Shrunk {
     /// The failure that it shows.
     #[serde(flatten)]
     pub target: Target,
-    /// Which failures counted as the same bug, in words; empty in records of older versions.
+    /// Which failures counted as the same bug, in words.
     #[serde(default)]
     pub counted: String,
     /// Its faults and the events at which they were injected, if it has triggers.
@@ -215,7 +215,7 @@ pub struct Shrunk {
     /// Whether `again` counts the runs that selected it, because no further runs confirmed it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_unconfirmed: bool,
-    /// Whether it is smaller than the run as it was; none in records of older versions.
+    /// Whether it is smaller than the run as it was, if that is known.
     #[serde(default)]
     pub is_smaller: Option<bool>,
     /// Why nothing smaller was looked for.

@@ -60,7 +60,7 @@ impl Target {
 
     /// Whether another failure is the same.
     pub(super) fn covers(&self, other: &Self) -> bool {
-        // Earlier releases stored how a node exited, but not its message.
+        // A crash without a message is identified by its exit status.
         let without_message = other
             .anomaly
             .as_deref()

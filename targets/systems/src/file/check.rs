@@ -171,7 +171,7 @@ impl SystemSpec {
             "`command` is empty; list the program that runs a node and its arguments, or add a [[process]]";
         require(!self.command.is_empty(), &["command"], message)?;
         for (key, is_set) in [
-            // Released files have no [client], so braces in their commands keep their meaning.
+            // Without [client], braces in a command are placeholders and not templates.
             (
                 "command",
                 self.client.is_some() && self.command.iter().any(|word| word.contains("{{")),

@@ -191,7 +191,7 @@ impl SystemSpec {
             )?;
         }
         let keys = self.faults.iter().map(|it| (&*it.name, it.on.as_deref()));
-        // Released files may select a role without a `status`.
+        // A fault may select a role without a `status`.
         check_targets("fault", keys, true)?;
         self.check_common()
     }

@@ -15,7 +15,7 @@ type Checked = Result<(), SettingError>;
 /// The name of the nodes with clients if the file gives none, and the one if another group has that name.
 const DEFAULT_NAMES: [&str; 2] = ["app", "main"];
 
-/// One `[[group]]`. The released type [`Group`] has its name, its size and whether it is subject to faults.
+/// One `[[group]]`. [`Group`] has its name, its size and whether it is subject to faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) struct GroupTable {
@@ -210,7 +210,7 @@ impl SystemSpec {
         }
     }
 
-    /// Derives the released form of the tables of a file that was just read, and applies that of the nodes with clients.
+    /// Derives the groups from the tables of a file that was just read, and applies that of the nodes with clients.
     pub(super) fn normalize_groups(&mut self) -> Checked {
         let is_new = self.groups.is_empty();
         for table in self.group_tables.clone() {
@@ -227,16 +227,16 @@ impl SystemSpec {
         }
         let main = self.main_group().to_owned();
         self.unname_group(&main);
-        // The stored form of a released file stays the same.
-        let is_released = |table: &GroupTable| {
-            let released = GroupTable {
+        // Tables that add nothing to their groups are not stored.
+        let is_plain = |table: &GroupTable| {
+            let plain = GroupTable {
                 count: table.count,
                 faults: table.faults,
                 ..GroupTable::new(&table.name)
             };
-            *table == released
+            *table == plain
         };
-        if self.group_tables.iter().all(is_released) {
+        if self.group_tables.iter().all(is_plain) {
             self.group_tables.clear();
         }
         Ok(())

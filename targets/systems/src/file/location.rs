@@ -33,7 +33,7 @@ fn rename(table: &mut DeTable<'_>, old: &str, new: &'static str) {
     }
 }
 
-/// Reads the keys of a file. `[[group]]` tables become `group-tables`, because `group` has only their released keys.
+/// Reads the keys of a file. `[[group]]` tables become `group-tables`, because `group` has only their names and sizes.
 pub(super) fn deserialize(text: &str) -> Result<SystemSpec, toml::de::Error> {
     let mut table = parse(text)?;
     rename(table.get_mut(), "group", "group-tables");

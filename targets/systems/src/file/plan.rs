@@ -396,7 +396,7 @@ impl SystemSpec {
                 variables.set("voters", &voters.into());
                 variables.set("observer", &(own[0]["id"].as_u64() > Some(voters.into())).into());
             }
-            // Released files may have an option of this name.
+            // An option of this name takes precedence.
             if !self.options.contains_key("certs") {
                 variables.set("certs", &json!(Certificates::of(id)));
             }

@@ -1,6 +1,6 @@
 //! What a run observed around its first anomaly: the affected operations, the faults that preceded it, and unusual log lines.
 //!
-//! It is derived from the stored files alone, so `report` produces it for older runs too. It lists observations, and draws no conclusion.
+//! It is derived from the stored files alone, so `report` can produce it again. It lists observations, and draws no conclusion.
 
 mod affected;
 mod onset;

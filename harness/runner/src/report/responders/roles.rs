@@ -20,7 +20,7 @@ pub(super) struct Sighting {
 }
 
 impl Roles {
-    /// From the log of a run. Earlier versions did not write down how long a node was seen to be the same: then less is known.
+    /// From the log of a run.
     pub(super) fn new(nemesis: &[NemesisEvent]) -> Self {
         let mut roles: BTreeMap<String, Vec<Sighting>> = BTreeMap::new();
         for event in nemesis {

@@ -168,7 +168,7 @@ fn recipe(info: &MutantInfo) -> Result<TestOptions> {
 
 /// The unit that runs a test with another seed.
 fn unit(test: &Test, described_by: Option<&PlannedFile>, all_read_modes: bool, seed: u64) -> Unit {
-    // The ID includes the time limit even if the run derives it, to match the IDs in released databases. The default
+    // The ID includes the time limit even if the run derives it, because stored IDs do. The default
     // schedule is the exception: its limit depends on the seed, and a cell must not.
     let mut with_limit = test.clone();
     with_limit.has_derived_time_limit &= test.is_paced();

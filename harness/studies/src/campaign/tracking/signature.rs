@@ -37,7 +37,7 @@ const UPDATES: &str = "updates";
 const WRONG_ANSWER: &str = "wrong-answer";
 /// The prefix of the anomaly of an unconfirmed finding. Its confirmation must not count as known.
 const UNCONFIRMED: &str = "unconfirmed ";
-/// The read mode and the model in the signature of a warning. The released record of a unit has no other place for one.
+/// The read mode and the model in the signature of a warning. The record of a unit has no other place for one.
 const WARNING: &str = "warning";
 
 /// The identity of a failure.

@@ -217,7 +217,7 @@ fn remove_stale(directory: &Path) -> Result<()> {
 
 /// The most relevant shapes of a failure.
 fn shapes(sighting: &Sighting) -> Vec<shown::Shape> {
-    // Earlier releases recorded no shapes, so none counts as new after their runs.
+    // A shape is new only in comparison with a known one.
     let mut all = sighting.shapes.iter();
     let has_known = all.any(|shape| shape.first_seen < sighting.last_seen);
     let is_ongoing = has_known && sighting.state == State::Ongoing;

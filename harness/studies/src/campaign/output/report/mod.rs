@@ -302,7 +302,7 @@ impl Report {
                 self.incomplete_units.insert(unit.id.clone(), (*detail).clone());
             }
         }
-        // Earlier releases recorded neither builds nor the units that they skipped.
+        // Only a nightly run that recorded its builds also recorded the units that it skipped.
         if !self.builds.is_empty() {
             let units = self.findings.night.units();
             self.lost_units = units
