@@ -1,5 +1,7 @@
 //! Fault injection for processes in Linux namespaces, with evidence that each fault took effect.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! The crate gives the nodes of a cluster a private network and disks, and then injects, confirms and heals the faults
 //! of a schedule. To add a fault type, implement [`faults::Fault`].
 //!

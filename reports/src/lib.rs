@@ -1,5 +1,7 @@
 //! Run reports: self-contained pages and SVG plots.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! This crate reads results and draws them; it decides nothing. A [`RunData`] borrows what a run left behind, and
 //! [`render_run`] turns it into one HTML file that needs no network and admits no script but its own, while [`plot_run`]
 //! draws the same figures as files of their own. [`check_page`] does the same for a history that was only checked,

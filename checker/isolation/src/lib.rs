@@ -1,6 +1,8 @@
 //! Checks a history of transactions against isolation levels, from read uncommitted to strict serializability, and
 //! explains each violation with an anomaly.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! ```
 //! use splitbrain_checker::codec::{Content, Format, read_bytes};
 //! use splitbrain_isolation::{Options, check_levels};

@@ -1,5 +1,7 @@
 //! One run: it starts a cluster, applies load and faults, records the history, and checks it.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! Each phase is a module, and imports only the modules above it:
 //!
 //! | module | responsibility |

@@ -1,5 +1,7 @@
 //! Simulated campaigns: the bundled protocols with their service, the workload and the checker under virtual
 //! time, seed by seed.
+//!
+//! This crate is internal to Splitbrain: its API can change in any release.
 
 mod clients;
 pub mod ddmin;

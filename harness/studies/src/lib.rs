@@ -1,5 +1,7 @@
 //! The commands that execute many runs, or that present stored ones.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! | module | responsibility |
 //! |---|---|
 //! | [`compare`] | compares systems and read modes under the same load and faults |

@@ -1,6 +1,8 @@
 //! Workloads: seeded generators of client operations, each with the model that checks its history. The crate
 //! also has the duration and concurrency types of Splitbrain's options.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! It uses no clock, sockets or async code. A generator depends only on its seed and on the responses that it
 //! is given, so real runs and the simulator can share it.
 //!

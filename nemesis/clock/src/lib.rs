@@ -1,5 +1,7 @@
 //! Virtual clocks for unmodified Linux programs.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! [`exec`] runs a program and all its descendants on a clock that is a whole number of times as fast as the host's.
 //! The processes of a network namespace can have a [`Clock`] of their own, whose rate and wall time can be changed while
 //! they run. No privileges are needed, and the host's clock is never changed.

@@ -1,5 +1,7 @@
 //! Drivers: clients for the wire protocols of the systems under test.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! A [`Driver`] opens [`Connection`]s to a node and asks it for its status. A connection translates the requests of the
 //! client protocol ([`wire`]) to its own protocol, and decides which errors are definite.
 //!

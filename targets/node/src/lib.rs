@@ -1,5 +1,7 @@
 //! The shell that hosts any sans-io [`Protocol`](splitbrain_consensus::Protocol) as one OS process.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! ```text
 //!  clients ──lines──▶ clients ─┐                        ┌─▶ peers::Outbound ──frames──▶ other nodes
 //!                              ├─▶ host: clock, core, ──┤

@@ -1,5 +1,7 @@
 //! Descriptions of systems under test: how to start a node, which driver its clients use, and what each read mode claims.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! Some systems are bundled with Splitbrain, such as [`Raft`]. A system file ([`SystemSpec`]) describes any other
 //! system, including those of the [`CATALOG`]. This crate does not depend on sandboxes, faults or checkers, so a claim
 //! is only a name here.

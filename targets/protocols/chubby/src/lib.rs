@@ -1,5 +1,7 @@
 //! Chubby: a lock service that stores small files and keeps its clients' caches consistent.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! See Mike Burrows, *The Chubby lock service for loosely-coupled distributed systems* (OSDI 2006), to which plain
 //! section numbers refer; Tushar Chandra, Robert Griesemer and Joshua Redstone, *Paxos Made Live* (PODC 2007), cited as
 //! PML, for the underlying database; and Cary Gray and David Cheriton, *Leases: an efficient fault-tolerant mechanism

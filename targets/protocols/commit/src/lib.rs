@@ -1,6 +1,8 @@
 //! Atomic commitment with two-phase commit (2PC) and three-phase commit (3PC): a transaction that spans several nodes
 //! takes effect on all of them or on none.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! See Jim Gray, *Notes on data base operating systems* (1978) for 2PC; Dale Skeen, *Nonblocking commit protocols*
 //! (SIGMOD 1981) for 3PC; and Philip Bernstein, Vassos Hadzilacos and Nathan Goodman, *Concurrency control and recovery
 //! in database systems* (1987), chapter 7, for both.

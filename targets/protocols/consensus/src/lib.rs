@@ -1,5 +1,7 @@
 //! The sans-I/O interface that every bundled protocol implements, and a deterministic simulator for it.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! A protocol *core* is a deterministic state machine. It performs no I/O, reads no clock and uses no
 //! operating system entropy. Its *host* passes it the time, messages and client requests through
 //! [`Protocol`], and executes the [`Ready`] output that it returns: messages to send, records for the

@@ -1,6 +1,8 @@
 //! Leaderless, eventually consistent replication by gossip. Every node serves reads and writes from its local replica,
 //! and updates spread epidemically.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! See Alan Demers et al., *Epidemic algorithms for replicated database maintenance* (PODC 1987); Marc Shapiro et al.,
 //! *Conflict-free replicated data types* (SSS 2011); and Robbert van Renesse et al., *Efficient reconciliation and flow
 //! control for anti-entropy protocols* (LADIS 2008).

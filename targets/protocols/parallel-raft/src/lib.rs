@@ -1,5 +1,7 @@
 //! ParallelRaft: a variant of Raft that acknowledges, commits and applies log entries out of order.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! See Wei Cao et al., *PolarFS: An Ultra-low Latency and Failure Resilient Distributed File System for Shared Storage
 //! Cloud Database* (VLDB 2018), §5, cited as PolarFS, and Xiaosong Gu et al., *Raft with Out-of-Order Executions*
 //! (2021) with its TLA+ specification, cited as Gu. Raft is cited as in `splitbrain-raft`.

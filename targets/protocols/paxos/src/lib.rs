@@ -1,5 +1,7 @@
 //! Multi-Paxos, as a deterministic state machine that performs no I/O.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! A bare § refers to Leslie Lamport, *Paxos Made Simple* (2001). The other sources are Lamport, *The
 //! Part-Time Parliament* (1998); Robbert van Renesse and Deniz Altinbuken, *Paxos Made Moderately Complex*
 //! (2015); and Tushar Chandra, Robert Griesemer and Joshua Redstone, *Paxos Made Live* (2007). The host

@@ -1,6 +1,8 @@
 //! Practical Byzantine Fault Tolerance (PBFT): state machine replication that tolerates f Byzantine replicas out of
 //! 3f + 1.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! See Miguel Castro and Barbara Liskov, *Practical Byzantine Fault Tolerance* (OSDI 1999) and *Practical Byzantine
 //! Fault Tolerance and Proactive Recovery* (ACM TOCS, 2002). [`generals`] implements the oral message algorithm from
 //! Leslie Lamport, Robert Shostak and Marshall Pease, *The Byzantine Generals Problem* (ACM TOPLAS, 1982).

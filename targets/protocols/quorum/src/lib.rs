@@ -1,6 +1,8 @@
 //! Leaderless quorum replication of registers. Each key has N replicas, a read queries R of them, and a write is stored
 //! at W of them.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! # Protocol
 //!
 //! Any node accepts a request and acts as its *coordinator*. A request has up to two phases:

@@ -1,5 +1,7 @@
 //! The Raft consensus algorithm, as a deterministic state machine that performs no I/O.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! A bare § or figure refers to Diego Ongaro and John Ousterhout, *In Search of an Understandable Consensus
 //! Algorithm* (extended version, 2014). "Thesis §" refers to Ongaro's *Consensus: Bridging Theory and
 //! Practice* (2014). The host drives a [`Raft`] node through [`splitbrain_consensus::Protocol`], and provides

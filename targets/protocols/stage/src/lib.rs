@@ -1,6 +1,8 @@
 //! A deterministic test cluster for protocol cores. Clocks, messages and disks advance only when a test or a golden
 //! script says so, and the resulting events are recorded in a text trace.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! A protocol implements [`Act`] to run in a [`Stage`], which hosts its cores. Unless a mutant is enabled, every step
 //! checks that each term has at most one leader and that all nodes apply the same command at each position.
 //!

@@ -1,5 +1,7 @@
 //! ZAB, ZooKeeper's atomic broadcast protocol, as a deterministic state machine that performs no I/O.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! "The DSN paper" is Flavio Junqueira, Benjamin Reed and Marco Serafini, *Zab: High-performance broadcast
 //! for primary-backup systems* (DSN 2011). "Medeiros 2012" is André Medeiros, *ZooKeeper's atomic broadcast
 //! protocol: theory and practice*, which describes ZooKeeper's implementation. Packets have ZooKeeper's

@@ -1,5 +1,7 @@
 //! The data model of etcd, as a state machine that any protocol can replicate.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! [`Kv`] is the state machine: keys with all that they held, by revisions that count the transactions of all keys together;
 //! transactions that write if what they compare holds; leases that take their keys along when they end; and every change from any
 //! revision on, until it is compacted. [`Command`], [`Query`] and [`Answer`] travel through a protocol as opaque bytes. [`gateway`] is the JSON

@@ -1,5 +1,7 @@
 //! The replicated state machine that the bundled systems serve, and the protocol that its clients speak.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! [`Registers`] is the state machine. It has integer keys with integer values, each with the version of its write, and
 //! the [objects] of other workloads, whose requests have other [forms]. A protocol core carries [`Command`], [`Query`]
 //! and [`Answer`] as opaque bytes. [`wire`] is the newline-delimited JSON protocol between clients and nodes, and both

@@ -1,5 +1,7 @@
 //! ZooKeeper's tree of nodes, as a state machine that any protocol can replicate.
 //!
+//! This crate is internal to Splitbrain: its API can change in any release.
+//!
 //! [`Znodes`] is the state machine: persistent, ephemeral and sequential nodes with their versions, atomic multi-step
 //! operations, and the sessions that own ephemeral nodes. A protocol carries [`Command`], [`Query`] and [`Answer`] as
 //! opaque bytes. [`wire`] is ZooKeeper's binary client protocol, and [`Watches`] computes the events for a client's
