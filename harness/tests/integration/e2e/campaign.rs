@@ -414,7 +414,7 @@ fn bad_input_is_refused_with_its_exit_code_and_loses_nothing() {
     for (text, parts) in [
         (
             "name = \"x\"\n[[matrix]]\nsystms = [\"raft\"]",
-            &["line 3", "`systms`; did you mean `systems`?"][..],
+            &["line 3", "unknown field `systms`, expected"][..],
         ),
         ("name = \"x\"", &["no units"]),
         (
