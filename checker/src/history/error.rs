@@ -46,20 +46,6 @@ pub enum Problem {
     /// No line of the file has an operation.
     #[error("no line contains an op; if this is a Jepsen log, use the history.edn in the same directory")]
     NoOp,
-    /// The file is compressed.
-    #[error("compressed with {by}; decompress it first: {unpack} FILE | splitbrain check -")]
-    Compressed {
-        /// The compression format.
-        by: &'static str,
-        /// The command that decompresses it.
-        unpack: &'static str,
-    },
-    /// The file is Jepsen's binary `test.jepsen`.
-    #[error(
-        "this is Jepsen's binary format, which only Jepsen can read; use the history.edn in the same \
-         directory"
-    )]
-    JepsenBinary,
     /// The file has operations as Porcupine holds them in memory, written as JSON.
     #[error(
         "unsupported format: this is Porcupine's operations in JSON, as etcd's robustness tests write them \
@@ -143,9 +129,6 @@ pub enum Problem {
     /// An operation, or the text between two, exceeds the size limit.
     #[error("an op, or the text before it, is longer than 16 MiB")]
     OpTooLong,
-    /// The file is text in UTF-32.
-    #[error("the text is UTF-32; convert it first: iconv -f utf-32 -t utf-8 FILE | splitbrain check -")]
-    Utf32,
     /// The file is not valid text.
     #[error("not valid UTF-8 text; convert it, for example with `iconv -f latin1 -t utf-8`")]
     NotText,
