@@ -191,14 +191,17 @@ async fn a_padded_value_is_read_only_if_it_is_intact() {
     let value = (1..)
         .find(|value| rows.padding.encode(*value).len() > 100)
         .unwrap();
-    take(&mut rows, &Step::Write(object.clone(), value))
+    execute_step(&mut rows, &Step::Write(object.clone(), value))
         .await
         .unwrap();
-    assert_eq!(held(&mut rows, &object).await, Ok(Content::Number(value)));
+    assert_eq!(read_object(&mut rows, &object).await, Ok(Content::Number(value)));
     rows.open.get_mut(&name(&object)).unwrap().pop();
-    assert_eq!(held(&mut rows, &object).await, Ok(Content::Number(-1)));
+    assert_eq!(read_object(&mut rows, &object).await, Ok(Content::Number(-1)));
     rows.open.insert(name(&object), value.to_string());
-    assert_eq!(held(&mut rows, &object).await, Ok(Content::Number(-1)));
+    assert_eq!(read_object(&mut rows, &object).await, Ok(Content::Number(-1)));
     rows.open.insert(name(&object), "7,8,".to_owned());
-    assert_eq!(held(&mut rows, &object).await, Ok(Content::List(vec![7, 8])));
+    assert_eq!(
+        read_object(&mut rows, &object).await,
+        Ok(Content::List(vec![7, 8]))
+    );
 }
