@@ -85,7 +85,10 @@ pub(crate) fn test_command(test: &Test) -> Result<Command> {
 }
 
 /// Waits for a child, and forwards the first signal to it. Returns its output, and whether a signal was forwarded.
-pub async fn wait(child: Child, mut interrupts: watch::Receiver<Option<Exit>>) -> (io::Result<Output>, bool) {
+pub(crate) async fn wait(
+    child: Child,
+    mut interrupts: watch::Receiver<Option<Exit>>,
+) -> (io::Result<Output>, bool) {
     let pid = child
         .id()
         .and_then(|id| i32::try_from(id).ok())

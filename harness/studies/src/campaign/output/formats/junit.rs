@@ -134,7 +134,7 @@ mod tests {
             Some(record)
         });
         let records = records.collect();
-        let report = crate::campaign::report::Report::from(Findings::of_night(Night { plan, records }, None))
+        let report = report::Report::from(Findings::of_night(Night { plan, records }, None))
             .junit()
             .unwrap();
         let parsed = Report::deserialize_from_str(&report).unwrap();
